@@ -320,7 +320,7 @@ describe('paxosd setup', function () {
       [withFile('/etc/paxosd/other.key'), 'not the complete output'],
       [withFile('/etc/systemd/system/paxosd@shop.service.d/../other.conf'), 'not the complete output'],
       [encodeInstallation({ ...installation, name: 'other' }), 'is not for shop'],
-      [text.replace('"paxosd_setup":1', '"paxosd_setup":3'), 'later release'],
+      [text.replace('"paxosd_setup":1', '"paxosd_setup":4'), 'later release'],
     ] as const) {
       expect(await errorOf(() => decodeInstallation('shop', input)))
         .to.include(expected)
@@ -350,7 +350,7 @@ describe('paxosd setup', function () {
     const command = { ignores_failure: false, expands_variables: true, is_privileged: false };
     const preStart = preStartCommand([{ ...command, words: [path('my script'), '$MODE'] }]);
     const flags = { dataDir: '', preStart, run: `sh -c "shop # it's a comment"` };
-    expect(requiredFiles(flags, {}, path())).to.include(path('my script'));
+    expect(requiredFiles(flags, path())).to.include(path('my script'));
   });
 
   it('names a missing program or file, unless it is replicated', async () => {

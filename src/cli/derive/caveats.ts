@@ -4,15 +4,21 @@ import { formatAddress } from '../../index.js';
 import { isWithin } from '../../keep/fs/paths.js';
 import { whyUnsupported } from '../../keep/program/paths/keep-paths.js';
 import { namedDirectories, writablePaths } from './data-directory.js';
-import { usesUnitVariables } from './environment.js';
 import { pathsFor } from './files.js';
 import { exposedAddresses } from './ports.js';
 import { preparationOf, reloadCommands } from './preparation.js';
-import type { Service } from './service.js';
+import { usesUnitVariables, type Service } from './service.js';
 import { omittedSettings } from './unit-settings.js';
 import { dependentsOf, environmentFilesOf } from './unit.js';
 
 const MAX_LISTED_PATHS = 10;
+
+/** The specifiers for the machine's name, identity, boot, architecture and operating system. */
+const MACHINE_SPECIFIER = /%[HlqmbavowWABM]/g;
+
+/** The settings that are taken from systemd, which has expanded their specifiers. */
+const EXPANDED =
+  /^(ExecStart|ExecStartPre|ExecReload|Environment|EnvironmentFile|WorkingDirectory|User|Group)$/;
 
 /** The differences that every program has under a node. */
 const SUPERVISION =
@@ -38,6 +44,7 @@ export function caveatsOf(service: Service, keep: string | undefined): string[] 
     SUPERVISION,
     ...launchCaveats(service),
     ...unitCaveats(service),
+    ...specifierCaveats(service),
   ];
 }
 
@@ -135,6 +142,20 @@ function launchCaveats(service: Service): string[] {
     caveats.push('The node stops the program with SIGTERM, and with SIGKILL after "stop-timeout-ms".');
   }
   return caveats;
+}
+
+function specifierCaveats({ unit }: Service): string[] {
+  const uses = (unit?.assignments ?? [])
+    .filter(({ name }) => EXPANDED.test(name))
+    .flatMap(({ name, value }) => {
+      const specifiers = value.replaceAll('%%', '').match(MACHINE_SPECIFIER) ?? [];
+      return specifiers.map((specifier) => `${specifier} in ${name}`);
+    });
+  if (uses.length === 0) return [];
+  return [
+    `These specifiers keep their present values, on every machine and after a reboot: ${[...new Set(uses)].join(', ')}. ` +
+      'If the program needs the values of the machine on which it runs, make "run" a script that obtains them.',
+  ];
 }
 
 function unitCaveats(service: Service): string[] {

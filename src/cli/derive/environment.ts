@@ -4,13 +4,15 @@
  *
  * Before each start of the node, systemd runs `env -0` in a transient unit that has the program's user and
  * environment files. The node reads the output (`--run-environment`). systemd thus parses those files itself,
- * and as root, as it did for the original unit.
+ * and as root, as it did for the original unit. The files that may change later are left to the node
+ * (environment-files.ts).
  *
  * Any value may be a secret, so none is ever printed.
  */
+import { classifyEnvironmentFiles } from './environment-files.js';
 import { pathsFor } from './files.js';
-import type { Service } from './service.js';
-import { environmentFilesOf, listIn } from './unit.js';
+import { usesUnitVariables, type Service } from './service.js';
+import { listIn } from './unit.js';
 
 /** Variables that describe one run of a unit. */
 const OF_RUN =
@@ -29,11 +31,6 @@ const OF_USER = ['HOME', 'LOGNAME', 'USER', 'SHELL'];
 
 /** systemd sets a variable such as `RUNTIME_DIRECTORY` for each of these that a unit has. */
 const DIRECTORY_KINDS = ['Runtime', 'State', 'Cache', 'Logs', 'Configuration'];
-
-/** Whether the variables are those that the unit declares, as opposed to those found in the process. */
-export function usesUnitVariables({ unit, launch }: Service): boolean {
-  return unit !== undefined && (launch.is_from_unit || launch.environment === undefined);
-}
 
 /** Returns the variables for the generated environment file. */
 export function variablesOf(service: Service): Map<string, string> {
@@ -72,25 +69,25 @@ export function unsetVariables(service: Service): string[] {
 }
 
 /** Returns the settings that give a unit the program's variables. */
-function variableSettings(service: Service): string[] {
+function variableSettings(service: Service, files: readonly string[]): string[] {
   const { name, unit } = service;
   const own = variablesOf(service).size > 0 ? [pathsFor(name).variables] : [];
-  // The environment of a process already includes the unit's files.
   const declared = usesUnitVariables(service) ? unit : undefined;
   return [
-    ...[...own, ...environmentFilesOf(declared)].map((path) => `EnvironmentFile=${path}`),
+    ...[...own, ...files].map((path) => `EnvironmentFile=${path}`),
     ...listIn(declared?.properties, 'PassEnvironment').map((variable) => `PassEnvironment=${variable}`),
   ];
 }
 
-export function hasVariables(service: Service): boolean {
-  return variableSettings(service).length > 0;
+/** Whether the override evaluates any variables. */
+export function hasVariables(service: Service, keep: string | undefined): boolean {
+  return variableSettings(service, classifyEnvironmentFiles(service, keep).early).length > 0;
 }
 
 /** Returns the words that run a further command with the program's variables, and wait for its result. */
-function transientUnit(service: Service, settings: readonly string[]): string[] {
+function transientUnit(service: Service, files: readonly string[], settings: readonly string[]): string[] {
   const unset = unsetVariables(service).map((variable) => `UnsetEnvironment=${JSON.stringify(variable)}`);
-  const properties = [...variableSettings(service), ...unset, ...settings];
+  const properties = [...variableSettings(service, files), ...unset, ...settings];
   return [
     ...['systemd-run', '--quiet', '--collect', '--service-type=oneshot'],
     ...properties.map((property) => `--property=${property}`),
@@ -98,8 +95,9 @@ function transientUnit(service: Service, settings: readonly string[]): string[] 
 }
 
 /** Returns the commands, for root, that write the file of `--run-environment`. */
-export function evaluationCommands(service: Service): string[][] {
-  if (!hasVariables(service)) return [];
+export function evaluationCommands(service: Service, keep: string | undefined): string[][] {
+  if (!hasVariables(service, keep)) return [];
+  const { early } = classifyEnvironmentFiles(service, keep);
   const { run_environment } = pathsFor(service.name);
   const user = userSetting(service);
   const settings = [
@@ -110,7 +108,7 @@ export function evaluationCommands(service: Service): string[][] {
   ];
   return [
     ['install', '-m', '600', '-o', service.launch.user, '/dev/null', run_environment],
-    [...transientUnit(service, settings), 'env', '-0'],
+    [...transientUnit(service, early, settings), 'env', '-0'],
   ];
 }
 
@@ -118,15 +116,20 @@ export function evaluationCommands(service: Service): string[][] {
  * Returns the words that precede a privileged command of the unit, so that it has the program's variables.
  * They refer to variables of the node's unit, in systemd's syntax.
  */
-export function privilegedPrefix(service: Service, umask: string): string[] {
-  if (!hasVariables(service)) return [];
+export function privilegedPrefix(service: Service, keep: string | undefined): string[] {
+  const { early, late } = classifyEnvironmentFiles(service, keep);
+  // Such a command also runs on a new replica, which lacks the late files.
+  const files = [...early, ...late.map((file) => file.replace(/^-?/, '-'))];
+  if (variableSettings(service, files).length === 0) return [];
   const directories = DIRECTORY_KINDS.filter((kind) => Boolean(service.unit?.properties[`${kind}Directory`]));
   const inherited = [
     ...(userSetting(service) === '' ? [] : OF_USER),
     ...directories.map((kind) => `${kind.toUpperCase()}_DIRECTORY`),
   ];
   return [
-    ...transientUnit(service, [`UMask=${umask}`]).map((word) => word.replaceAll('$', '$$$$')),
+    ...transientUnit(service, files, [`UMask=${service.launch.umask}`]).map((word) =>
+      word.replaceAll('$', '$$$$'),
+    ),
     '--same-dir',
     ...inherited.map((name) => `--setenv=${name}=\${${name}}`),
   ];

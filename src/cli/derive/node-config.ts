@@ -6,6 +6,7 @@ import { joinWords } from '../../process/shell-words.js';
 import { REPLACEABLE } from '../config/config-file.js';
 import { caveatsOf } from './caveats.js';
 import { pidFilesIn, type DataDirectory } from './data-directory.js';
+import { classifyEnvironmentFiles } from './environment-files.js';
 import { hasVariables } from './environment.js';
 import { comment, pathsFor, section, type DerivedFile } from './files.js';
 import { allocatePort, proxiedPorts, type ProxiedPort } from './ports.js';
@@ -52,7 +53,8 @@ export async function nodeConfig(
   const needs_probe = probes && valuesOf(typed, 'front-mode').length === 0;
   const derived = [
     runSetting(service),
-    ...environmentSettings(service),
+    ...environmentSettings(service, data.chosen?.path),
+    ...lateFileSettings(service, data.chosen?.path),
     ...preStartSettings(service),
     ...keepSettings(data, main.pid),
     ...proxySettings(await proxiedPorts({ ...main, listeners }, used, needs_probe)),
@@ -170,10 +172,18 @@ function runSetting({ main, launch }: Service): Setting {
   return { name: 'run', evidence: origin + redactionNote(shown), value: joinWords(command), shown };
 }
 
-function environmentSettings(service: Service): Setting[] {
-  if (!hasVariables(service)) return [];
+function environmentSettings(service: Service, keep: string | undefined): Setting[] {
+  if (!hasVariables(service, keep)) return [];
   const evidence = "The program's variables. The override writes this file before each start of the node.";
   return [{ name: 'run-environment', value: pathsFor(service.name).run_environment, evidence }];
+}
+
+function lateFileSettings(service: Service, keep: string | undefined): Setting[] {
+  const { late: value } = classifyEnvironmentFiles(service, keep);
+  const evidence =
+    `EnvironmentFile of ${service.unit?.id}. Replication or "pre-start" can change these files, so the primary ` +
+    'reads them before each start of the program.';
+  return value.length === 0 ? [] : [{ name: 'environment-file', value, evidence }];
 }
 
 function redactionNote(shown: string): string {

@@ -57,7 +57,7 @@ export function unitFiles(service: Service, keep: string | undefined): DerivedFi
 }
 
 export function overrideFile(service: Service, keep: string | undefined): DerivedFile {
-  const prefix = privilegedPrefix(service, service.launch.umask);
+  const prefix = privilegedPrefix(service, keep);
   const complete = (command: UnitCommand): string => privilegedCommand(prefixed(prefix, command));
   const redacted = ({ words }: UnitCommand): string =>
     `+${[...prefix, redactCommand(words, service.main)].join(' ')}`;
@@ -126,7 +126,7 @@ function overrideText(
     // This comes second, because a privileged command may write an EnvironmentFile.
     section(
       `Evaluates the variables of ${launch.source} for "run-environment". Only the program and its commands get them.`,
-      ...evaluationCommands(service).map(evaluationSetting),
+      ...evaluationCommands(service, keep).map(evaluationSetting),
     ),
     section(`Copied from ${unit?.id}.`, ...copied.service.map(lineOf)),
     section(

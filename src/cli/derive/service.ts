@@ -4,8 +4,18 @@ import { pathExists } from '../../common/file-io.js';
 import { OptionError } from '../../index.js';
 import { markOf } from '../../process/process-tags.js';
 import { CommandFailure } from '../terminal/failure.js';
+import { factsOf } from './file-facts.js';
 import { readProcess, type RunningProcess } from './running-process.js';
-import { enclosingUnit, listIn, readProperties, readUnit, type Properties, type Unit } from './unit.js';
+import {
+  enclosingUnit,
+  environmentFilesOf,
+  listIn,
+  readProperties,
+  readUnit,
+  type FileFacts,
+  type Properties,
+  type Unit,
+} from './unit.js';
 
 export interface Service {
   /** The instance name for `paxosd@.service`. */
@@ -23,6 +33,11 @@ interface Launch extends Pick<
   /** The unit or the process, as it is named in comments. */
   readonly source: string;
   readonly is_from_unit: boolean;
+}
+
+/** Whether the variables are those that the unit declares, as opposed to those found in the process. */
+export function usesUnitVariables({ unit, launch }: Service): boolean {
+  return unit !== undefined && (launch.is_from_unit || launch.environment === undefined);
 }
 
 export async function findService(target: string): Promise<Service> {
@@ -56,7 +71,11 @@ async function fromUnit(properties: Properties): Promise<Service> {
   if (isNodeUnit(id)) throw alreadyReplicated(id);
   const problem = problemIn(properties);
   if (problem !== undefined) throw new CommandFailure(`cannot derive a configuration: ${id} ${problem}`);
-  return serviceOf(await readProcess(Number(pid)), await readUnit(properties));
+  const file_facts = new Map<string, FileFacts>();
+  for (const file of environmentFilesOf({ properties })) {
+    file_facts.set(file, await factsOf(file, properties));
+  }
+  return serviceOf(await readProcess(Number(pid)), { ...(await readUnit(properties)), file_facts });
 }
 
 export function problemIn(properties: Properties): string | undefined {

@@ -7,6 +7,7 @@
  * /run, often lasts until the next reboot.
  */
 import { isWithin } from '../../keep/fs/paths.js';
+import { classifyEnvironmentFiles } from './environment-files.js';
 import { preparationOf } from './preparation.js';
 import type { Service } from './service.js';
 import {
@@ -61,6 +62,7 @@ function whyUndecided(
   if (values.length === 0) return undefined;
   if (name === 'ExecStart') return whyPrivileged(service, unit) ?? whyLauncherMatters(service, unit);
   if (name === 'ExecStartPre') return preparationOf(service).problem;
+  if (name === 'EnvironmentFile') return classifyEnvironmentFiles(service, keep).problem;
   if (name === 'StandardInput' && values.at(-1) === 'null') return undefined;
   if (TRANSLATED.test(name) || NOT_NEEDED_TO_START.test(name)) return undefined;
   if (!COPIED_TO_UNIT.test(name) && !COPIED_TO_SERVICE.test(name)) return REASONS[name] ?? NO_EQUIVALENT;

@@ -34,8 +34,19 @@ export interface Unit {
   readonly start_pre: readonly UnitCommand[] | undefined;
   /** The commands of `ExecReload`, likewise. */
   readonly reload?: readonly UnitCommand[] | undefined;
+  /** The facts about each result of `environmentFilesOf`. */
+  readonly file_facts?: ReadonlyMap<string, FileFacts>;
   /** The settings in the unit's files that systemd applies, in order. */
   readonly assignments: readonly Assignment[];
+}
+
+/** One `EnvironmentFile` of a unit. */
+export interface FileFacts {
+  /** For the unit's user. A missing file counts as readable, and as writable if the user can create it. */
+  readonly is_readable: boolean;
+  readonly is_writable: boolean;
+  /** The variables that it sets now. */
+  readonly names: readonly string[];
 }
 
 export interface UnitCommand {

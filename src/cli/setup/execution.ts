@@ -21,8 +21,9 @@ export function planText(summary: string, steps: readonly Step[]): string {
   ].join('');
 }
 
+/** Each line of `warning` is one finding. */
 export function warn(warning: string | undefined): void {
-  if (warning !== undefined) standardError.write(paragraph(warning, 'WARNING: '));
+  for (const line of warning?.split('\n') ?? []) standardError.write(paragraph(line, 'WARNING: '));
 }
 
 /** Follows a plan. With `yes`, the user has accepted it and its warning in advance. */

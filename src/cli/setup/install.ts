@@ -21,6 +21,7 @@ import { findHooks, hookList } from './hooks.js';
 import type { Installation } from './installation.js';
 import { inspectMachine, type Machine } from './machine.js';
 import { planOf, type Purpose, type Step } from './plan.js';
+import { differenceWarning } from './program-files.js';
 import { awaitMember } from './readiness.js';
 import { encodeInstallation, previewInstallation } from './transfer.js';
 import { Undo } from './undo.js';
@@ -51,7 +52,8 @@ export async function install(
   installation: Installation,
   { yes, stage }: InstallFlags,
 ): Promise<void> {
-  const { name, files, warning } = installation;
+  const { name, files, digests = {} } = installation;
+  const warning = purpose === 'join' ? await differenceWarning(digests) : installation.warning;
   const { config } = pathsFor(name);
   const text = files.find(({ path }) => path === config)?.text ?? '';
   const { flags } = await parseConfiguration(program, name, text);
@@ -71,7 +73,7 @@ export async function install(
       warning,
       has_node: machine.data_directory === 'initialized',
       hooks,
-      installation: encodeInstallation(previewInstallation(installation, flags)),
+      installation: encodeInstallation(await previewInstallation(installation, flags)),
     };
     print(JSON.stringify(preview));
     return;

@@ -7,6 +7,7 @@ import { isWithin } from '../../keep/fs/paths.js';
 import { isDirectory } from '../../keep/program/paths/keep-paths.js';
 import { resolveLinks } from '../../keep/sqlite/paths.js';
 import { findDataDirectory, isDedicated } from '../derive/data-directory.js';
+import { classifyEnvironmentFiles } from '../derive/environment-files.js';
 import { pathsFor, section, type DerivedFile } from '../derive/files.js';
 import { newConfig, nodeConfig, type Setting } from '../derive/node-config.js';
 import { quoted, setting, unitFiles } from '../derive/override.js';
@@ -16,6 +17,7 @@ import type { Service } from '../derive/service.js';
 import { undecidedSettings } from '../derive/unit-settings.js';
 import { workingDirectoryOf } from '../derive/unit.js';
 import { paragraph } from '../terminal/columns.js';
+import type { Digests } from './program-files.js';
 
 /** The files and the facts that make a machine a node of one cluster. They are the same on all machines. */
 export interface Installation {
@@ -29,6 +31,10 @@ export interface Installation {
   readonly directories: readonly Directory[];
   /** Files that the node or the program needs, and that the user installs. */
   readonly required_files: readonly string[];
+  /** The program's files on the machine that has exported this. Releases up to 1.0.0 omit and ignore it. */
+  readonly digests?: Digests | undefined;
+  /** The files that the override will evaluate, as a unit names them. Set only before that is installed. */
+  readonly environment_files?: readonly string[] | undefined;
   /** The unit that the node replaces. */
   readonly replaces: string | undefined;
   /**
@@ -140,6 +146,7 @@ export async function installationOfService(found: Service, choices: Choices): P
     working_directory: await workingDirectoryOf(service.launch.working_directory, service.launch.user),
     directories: [],
     required_files: [],
+    environment_files: classifyEnvironmentFiles(service, path).early,
     replaces: service.unit?.id,
     warning: exposureWarning(service, proxy_ports),
   };

@@ -11,9 +11,12 @@ import { isAccessible } from '../../common/path-errors.js';
 import { OptionError, VERSION } from '../../index.js';
 import { isWithin } from '../../keep/fs/paths.js';
 import { classifyKeepPaths, isDirectory } from '../../keep/program/paths/keep-paths.js';
+import { tryResolveLinks } from '../../keep/sqlite/paths.js';
 import { splitWords } from '../../process/shell-words.js';
 import type { StartFlags } from '../commands/start.js';
 import { isIncidental } from '../derive/data-directory.js';
+import { isVolatile } from '../derive/environment-files.js';
+import { filesMatching } from '../derive/file-facts.js';
 import { pathsFor, type DerivedFile } from '../derive/files.js';
 import { replacedUnitIn } from '../derive/override.js';
 import { nameOf } from '../derive/running-process.js';
@@ -27,12 +30,15 @@ import {
 } from '../derive/unit.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { newDirectory, pathsDownTo, type Directory, type Installation } from './installation.js';
+import { digestsOf } from './program-files.js';
 
 /**
- * Raise it if an earlier release would install a document incompletely. Release 0.8.0 reads format 1, which
- * lacks only `run-environment`.
+ * Raise it if an earlier release would install a document incompletely. A document has the lowest format that
+ * suffices: release 0.8.0 reads format 1, which lacks `run-environment`, and 1.0.0 reads format 2, which lacks
+ * `environment-file`.
  */
-const FORMAT = 2;
+const FORMAT = 3;
+const FORMAT_WITHOUT_LATE_FILES = 2;
 const FORMAT_WITHOUT_VARIABLES = 1;
 
 /** Reads the files of the instance `name`, whose configuration has the settings `flags`. */
@@ -54,9 +60,8 @@ export async function readInstallation(name: string, flags: StartFlags): Promise
   const working_directory = await workingDirectoryOf(unit['WorkingDirectory'] ?? '', user);
   const keep = keepDirectoryOf(flags, working_directory);
   const evaluated = flags.runEnvironment === undefined ? [] : await programEnvironmentFiles(name);
-  const required_files = [...requiredFiles(flags, unit, working_directory), ...evaluated].filter(
-    (path) => !paths.includes(path) && (keep === undefined || !isWithin(path, keep)),
-  );
+  const environment_files = [...environmentFilesOf({ properties: unit }), ...evaluated];
+  const { required_files, digests } = await programFiles(flags, working_directory, environment_files, paths);
   const backup_key = resolve(working_directory, flags.backupKey ?? '');
   const derived = files.find(({ path }) => path === override)?.text ?? '';
   return {
@@ -68,30 +73,57 @@ export async function readInstallation(name: string, flags: StartFlags): Promise
       directoriesOf(unit, working_directory, keep).map((path) => describeDirectory(path, user)),
     ),
     required_files,
+    digests,
     replaces: replacedUnitIn(derived),
     backup_key: required_files.includes(backup_key) ? await readFile(backup_key) : undefined,
   };
 }
 
 /** Adds what the other machines can already check, although the first one has installed nothing. */
-export function previewInstallation(installation: Installation, flags: StartFlags): Installation {
-  const { name, files, working_directory } = installation;
+export async function previewInstallation(
+  installation: Installation,
+  flags: StartFlags,
+): Promise<Installation> {
+  const { name, files, working_directory, environment_files = [] } = installation;
   const { key } = pathsFor(name);
   if (files.some(({ path }) => path === key)) return installation;
-  const keep = keepDirectoryOf(flags, working_directory);
+  const carried = files.map(({ path }) => path);
   return {
     ...installation,
     files: [...files, { path: key, mode: 0o600, text: '', shown: '' }],
-    required_files: requiredFiles(flags, {}, working_directory).filter(
-      (path) => keep === undefined || !isWithin(path, keep),
-    ),
+    ...(await programFiles(flags, working_directory, environment_files, carried)),
   };
 }
 
-/** Returns the files without which the override cannot evaluate the program's variables. */
+/** Lists the files that the user installs on each machine. The installation itself has the `carried` ones. */
+async function programFiles(
+  flags: StartFlags,
+  working_directory: string,
+  environment_files: readonly string[],
+  carried: readonly string[],
+): Promise<Pick<Installation, 'required_files' | 'digests'>> {
+  const keep = keepDirectoryOf(flags, working_directory);
+  const isInstalled = (path: string): boolean =>
+    !carried.includes(path) &&
+    !isVolatile(path) &&
+    (keep === undefined || !(isWithin(path, keep) || isWithin(tryResolveLinks(path), keep)));
+  const matching = async (settings: readonly string[]): Promise<string[]> =>
+    (await Promise.all(settings.map(filesMatching))).flat();
+  const settings = [...environment_files, ...(flags.environmentFile ?? [])];
+  const mandatory = await matching(settings.filter((setting) => !setting.startsWith('-')));
+  const compared = [...commandFiles(flags, working_directory), ...(await matching(settings))];
+  return {
+    required_files: [...new Set([...requiredFiles(flags, working_directory), ...mandatory])].filter(
+      isInstalled,
+    ),
+    digests: await digestsOf(compared.filter(isInstalled)),
+  };
+}
+
+/** Returns the files from which the override evaluates the program's variables, as a unit names them. */
 async function programEnvironmentFiles(name: string): Promise<string[]> {
   const words = (await startPreCommands(`paxosd@${name}.service`)).flatMap((command) => command.words);
-  return [...new Set(words.flatMap((word) => /^--property=EnvironmentFile=(\/.*)/.exec(word)?.[1] ?? []))];
+  return [...new Set(words.flatMap((word) => /^--property=EnvironmentFile=(-?\/.*)/.exec(word)?.[1] ?? []))];
 }
 
 function belongsTo(name: string, path: string): boolean {
@@ -116,7 +148,7 @@ export function keepDirectoryOf({ keep = [] }: StartFlags, working_directory: st
 function directoriesOf(unit: Properties, working_directory: string, keep: string | undefined): string[] {
   const writable = listIn(unit, 'ReadWritePaths').map((path) => resolve(path.replace(/^[-+]+/, '')));
   // /run is emptied at every boot, so the unit must create those directories itself.
-  const lasting = writable.filter((path) => isDirectory(path) && !/^(\/var)?\/run\//.test(path));
+  const lasting = writable.filter((path) => isDirectory(path) && !isVolatile(path));
   const around_data =
     keep === undefined
       ? [working_directory]
@@ -135,15 +167,27 @@ async function describeDirectory(path: string, node_user: string): Promise<Direc
  * A replica never runs the program, so it would lack a script or a configuration file unnoticed until a
  * failover. The files that the commands name on this machine reveal the usual cases.
  */
-export function requiredFiles(flags: StartFlags, unit: Properties, working_directory: string): string[] {
-  const { run, app, preStart, healthCommand, backupKey, tlsCert, tlsKey } = flags as StartFlags &
-    Partial<Record<'tlsCert' | 'tlsKey', string>>;
+export function requiredFiles(flags: StartFlags, working_directory: string): string[] {
+  const { backupKey, tlsCert, tlsKey } = flags as StartFlags & Partial<Record<'tlsCert' | 'tlsKey', string>>;
+  const keys = existingFiles([backupKey, tlsCert, tlsKey], working_directory);
+  return [...new Set([...commandFiles(flags, working_directory), ...keys])];
+}
+
+function commandFiles(
+  { run, app, preStart, healthCommand }: StartFlags,
+  working_directory: string,
+): string[] {
   const words = [run, app, preStart, healthCommand].flatMap((command) => wordsOf(command ?? ''));
-  const paths = [...words.map((word) => word.replace(/^[\w-]+=/, '')), backupKey, tlsCert, tlsKey]
-    .map((word) => resolve(working_directory, word ?? ''))
+  return existingFiles(
+    words.map((word) => word.replace(/^[\w-]+=/, '')),
+    working_directory,
+  );
+}
+
+function existingFiles(paths: readonly (string | undefined)[], working_directory: string): string[] {
+  return paths
+    .map((path) => resolve(working_directory, path ?? ''))
     .filter((path) => isAccessible(path) && statSync(path).isFile() && !isIncidental(path));
-  const environment = environmentFilesOf({ properties: unit }).filter((path) => !path.startsWith('-'));
-  return [...new Set([...paths, ...environment])];
 }
 
 /** Includes the words of a script for `sh -c`, which is the form of a derived `pre-start`. */
@@ -161,9 +205,15 @@ function wordsOf(command: string): string[] {
 
 export function encodeInstallation(installation: Installation): string {
   const files = installation.files.map(({ path, mode, text }) => ({ path, mode, text }));
-  const { run_environment } = pathsFor(installation.name);
-  const format = files.some(({ text }) => text.includes(run_environment)) ? FORMAT : FORMAT_WITHOUT_VARIABLES;
-  return `${JSON.stringify({ paxosd_setup: format, release: VERSION, ...installation, files })}\n`;
+  const document = { ...installation, files, environment_files: undefined };
+  return `${JSON.stringify({ paxosd_setup: formatOf(installation), release: VERSION, ...document })}\n`;
+}
+
+function formatOf({ name, files }: Installation): number {
+  const { config, run_environment } = pathsFor(name);
+  if (files.some(({ path, text }) => path === config && /^environment[-_]file:/m.test(text))) return FORMAT;
+  const has_variables = files.some(({ text }) => text.includes(run_environment));
+  return has_variables ? FORMAT_WITHOUT_LATE_FILES : FORMAT_WITHOUT_VARIABLES;
 }
 
 /** Validates the output of `--export`. No message quotes it, because it contains secrets. */
@@ -178,7 +228,9 @@ export function decodeInstallation(name: string, text: string): Installation {
   if (typeof format === 'number' && format > FORMAT) {
     throw new OptionError('--import: the input is from a later release of paxosd. Install that release here');
   }
-  const is_known = format === FORMAT || format === FORMAT_WITHOUT_VARIABLES;
+  const is_known = [FORMAT, FORMAT_WITHOUT_LATE_FILES, FORMAT_WITHOUT_VARIABLES].some(
+    (one) => one === format,
+  );
   if (is_known && document['name'] !== name) {
     throw new OptionError(
       `--import: the input is not for ${name}. Use the same name with --export and --import`,
@@ -190,7 +242,7 @@ export function decodeInstallation(name: string, text: string): Installation {
         'check that the remote shell prints nothing else',
     );
   }
-  const { files, user, working_directory, directories, replaces, backup_key } = document;
+  const { files, user, working_directory, directories, replaces, backup_key, digests } = document;
   const hidden = [...files, ...(backup_key ? [backup_key] : [])].map((file) => ({ ...file, shown: '' }));
   const required_files = document.required_files.filter((path) => path !== backup_key?.path);
   return {
@@ -202,6 +254,7 @@ export function decodeInstallation(name: string, text: string): Installation {
     required_files,
     replaces,
     ...(backup_key && { backup_key }),
+    ...(digests && { digests }),
   };
 }
 
@@ -242,6 +295,7 @@ function isInstallation(name: string, document: Fields): document is Fields & In
     isListOf(directories, isDirectoryEntry) &&
     Array.isArray(required_files) &&
     required_files.every(isPath) &&
+    Object.keys(Object(document['digests']) as Fields).every(isPath) &&
     (replaces === undefined || isName(replaces))
   );
 }

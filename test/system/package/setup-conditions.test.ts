@@ -14,8 +14,8 @@ import {
 import { describeSystems, useSite, type System } from './systems/systems.js';
 
 /**
- * Starts a probe under systemd with a unit, and again after `paxosd setup`. The two runs may differ only in
- * what the plan has named.
+ * Starts a probe under systemd with a unit, and again after `paxosd setup`: on the first machine, on a second one
+ * after a switchover, and there after a reboot. The runs may differ only in what the plan has named.
  */
 
 const PACKAGED_UNITS = ['mosquitto', 'postgresql@', 'radicale', 'redis-server'];
@@ -88,6 +88,17 @@ function differences(before: Conditions, after: Conditions): string[] {
   ];
 }
 
+/** `output` is that of the set-up. */
+function expectSameConditions(before: Conditions, after: Conditions, output: string, where: string): void {
+  const fixed = ({ rows, arguments: words, directory, identity, umask }: Conditions): unknown[] => [
+    ...[rows, words.slice(1), directory, identity, umask],
+  ];
+  expect(fixed(after), where).to.eql(fixed(before));
+  // The points at the top of the configuration end at its first empty line.
+  const points = /^# Derived from.*\n(#.*\n)+/m.exec(output)![0].replaceAll(/\s*\n#\s+/g, ' ');
+  for (const name of differences(before, after)) expect(points, where).to.match(new RegExp(`\\b${name}\\b`));
+}
+
 describeSystems('a program after paxosd setup', () => {
   const site = useSite();
   let system: System;
@@ -104,15 +115,7 @@ describeSystems('a program after paxosd setup', () => {
     const before = await conditionsAt(system, '127.0.0.1:8000');
     const output = await system.run(SETUP);
     const after = await conditionsAt(system, '127.0.0.1:18000');
-    const fixed = ({ rows, arguments: words, directory, identity, umask }: Conditions): unknown[] => [
-      ...[rows, words.slice(1), directory, identity, umask],
-    ];
-    expect(fixed(after), settings).to.eql(fixed(before));
-    // The points at the top of the configuration end at its first empty line.
-    const points = /^# Derived from.*\n(#.*\n)+/m.exec(output)![0].replaceAll(/\s*\n#\s+/g, ' ');
-    for (const name of differences(before, after)) {
-      expect(points, settings).to.match(new RegExp(`\\b${name}\\b`));
-    }
+    expectSameConditions(before, after, output, settings);
     const of_node = await system.run(
       'cat /proc/$(systemctl show --value --property MainPID paxosd@probe)/environ',
     );
@@ -159,5 +162,74 @@ describeSystems('a program after paxosd setup', () => {
     expect(await system.run('paxosd setup probe --export')).to.include('"/etc/default/probe"]');
     await system.run('sed -i s/WARNING/ERROR/ /etc/default/probe; systemctl restart paxosd@probe');
     expect((await conditionsAt(system, '127.0.0.1:18000')).variables['LOG_LEVEL']).to.equal('ERROR');
+  });
+});
+
+/** The settings of units whose variables come from files that only the first machine has, or that a boot removes. */
+const CHANGING_FILES: Readonly<Record<string, string>> = {
+  'an optional file in its data': `User=probe\nEnvironment=SPACED=default\nEnvironmentFile=-${DATA}/.env`,
+  'a required file in its data, and a privileged command': `User=probe\nEnvironmentFile=${DATA}/.env
+    ExecStartPre=+/bin/true`,
+  'a file that its own command generates': `User=probe\nRuntimeDirectory=probe\nEnvironmentFile=-/run/probe/env
+    ExecStartPre=/bin/cp ${DATA}/.env /run/probe/env`,
+  'a file in /etc that its command generates as root': `EnvironmentFile=-/etc/probe-generated
+    ExecStartPre=/bin/sh -c 'cp ${DATA}/.env /etc/probe-generated'`,
+  'a file that a privileged command generates': `User=probe\nEnvironmentFile=-/run/probe.env
+    ExecStartPre=+/bin/cp /etc/default/probe /run/probe.env`,
+  'a required wildcard and specifiers': `User=probe\nEnvironmentFile=/etc/default/prob*
+    Environment=HOST=%H MACHINE=%m BOOT=%b UNIT=%n`,
+};
+
+describeSystems('a program on a second machine', () => {
+  const site = useSite();
+  let first: System;
+  let second: System;
+  const setUp = (): Promise<string> => first.run(`${SETUP} --all 2>&1`);
+
+  before(async () => {
+    first = await bootWithProbe(site(), 1);
+    second = await bootWithProbe(site(), 2);
+  });
+
+  beforeEach(async () => {
+    for (const system of [first, second]) {
+      await removeProbe(system);
+      await system.write('/etc/default/probe', VARIABLES_FILE);
+    }
+    await first.run(`install -d -o probe ${DATA}; install -o probe -m 600 /etc/default/probe ${DATA}/.env`);
+  });
+
+  /** The second machine has the unit, but neither its data nor the results of its commands. */
+  async function install(settings: string): Promise<Conditions> {
+    await startProbe(first, `${settings}\nExecStart=${PROBE}`);
+    await second.run(
+      'scp 10.0.0.1:/etc/systemd/system/probe.service /etc/systemd/system; systemctl daemon-reload',
+    );
+    return conditionsAt(first, '127.0.0.1:8000');
+  }
+
+  for (const [title, settings] of Object.entries(CHANGING_FILES)) {
+    it(`runs as it did with ${title}, also after a reboot`, async () => {
+      const before = await install(settings);
+      expect(before.variables).to.include({ SPACED: 'two words' });
+      const output = await setUp();
+      // No inspection can tell that the second machine will generate the file in /etc that it lacks.
+      expect(output.includes('WARNING:')).to.equal(settings.includes('probe-generated'));
+      for (const where of ['after the switchover', 'after the reboot']) {
+        await first.until('paxosd move-program 2');
+        await second.until('curl --fail 127.0.0.1:8001/primary');
+        expectSameConditions(before, await conditionsAt(second, '127.0.0.1:18000'), output, where);
+        if (where === 'after the switchover') await second.reboot();
+      }
+    });
+  }
+
+  it('is named in the plan if that lacks an optional file, or has another program', async () => {
+    await install('User=probe\nEnvironmentFile=-/etc/default/probe');
+    await second.run("rm /etc/default/probe; echo '# Edited.' >> /opt/probe.py");
+    const { stderr } = await first.attempt(`setsid --wait ${SETUP.replace('--yes', '--all')}`);
+    expect(stderr.replaceAll(/\s+/g, ' '))
+      .to.match(/10\.0\.0\.2: .* \/opt\/probe.py has other contents, \/etc\/default\/probe is missing/)
+      .and.include('Nothing was changed');
   });
 });

@@ -52,9 +52,9 @@ export async function createCluster(
   const [first, ...others] = shells as [MachineShell, ...MachineShell[]];
 
   const command = commandLine(['paxosd', 'setup', ...words]);
-  const { plan, warning, has_node, hooks, installation } = JSON.parse(
-    await first.run(`${command} --stage preview`),
-  ) as Preview;
+  const first_preview = JSON.parse(await first.run(`${command} --stage preview`)) as Preview;
+  const { plan, has_node, hooks, installation } = first_preview;
+  const warnings = [first_preview.warning];
   const plans = [`==> ${first.host} <==\n\n${plan}`];
   const all_hooks = hooks.map((place) => `${first.host}:${place}`);
   const obstacles: string[] = [];
@@ -64,11 +64,13 @@ export async function createCluster(
       const preview = JSON.parse(result.stdout) as Preview;
       if (preview.has_node && !has_node) obstacles.push(secondClusterText(first.host, shell.host));
       plans.push(`==> ${shell.host} <==\n\n${preview.plan}`);
+      warnings.push(preview.warning && `${shell.host}: ${preview.warning}`);
       all_hooks.push(...preview.hooks.map((place) => `${shell.host}:${place}`));
     } else obstacles.push(`${shell.host}: ${errorIn(result)}`);
   }
   refuseIfAny(operation, obstacles);
   print(plans.join(''));
+  const warning = warnings.filter((text) => text !== undefined).join('\n') || undefined;
   await confirm(warning, yes);
 
   print(`${first.host}: creating the cluster\n`);

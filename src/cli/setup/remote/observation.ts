@@ -58,8 +58,9 @@ export function standbyOf(
   { presence, version, standby = '' }: Pick<MemberStatus, 'presence' | 'version' | 'standby'>,
   active_version: MemberList['deciding'],
 ): StandbyState | undefined {
-  if (presence !== 'here' || version === undefined || (active_version ?? version) === version)
+  if (presence !== 'here' || version === undefined || (active_version ?? version) === version) {
     return undefined;
+  }
   if (standby === '') return { version, comparison: 'has compared no responses', has_differences: false };
   return { version, comparison: standby, has_differences: !/^matches (\S+) of \1 responses$/.test(standby) };
 }

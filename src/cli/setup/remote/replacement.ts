@@ -145,6 +145,7 @@ export async function replaceMachine(
       : `Replace the member at ${old_host} with a new one at ${plan.address}. The old one can never return. Settings of that machine alone, such as last-resort, are not carried over.`,
     steps,
     options,
+    preview.warning && `${new_host}: ${preview.warning}`,
   );
 
   for (const { node } of changes) {

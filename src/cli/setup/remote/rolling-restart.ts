@@ -41,9 +41,10 @@ export async function confirmPlan(
   summary: string,
   steps: readonly string[],
   { yes }: RunOptions,
+  warning?: string,
 ): Promise<void> {
   print(`==> Plan <==\n${paragraph(summary)}\n${steps.map((step) => `  ${step}\n`).join('')}\n`);
-  await confirm(undefined, yes);
+  await confirm(warning, yes);
 }
 
 export async function rollOut(
