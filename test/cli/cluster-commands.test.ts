@@ -1,25 +1,22 @@
-import { spawn } from 'node:child_process';
-import { existsSync } from 'node:fs';
 import { expect } from 'chai';
 import { nodeOptions } from '../../src/cli/config/config-flag.js';
 import { createProgram } from '../../src/cli/program.js';
-import { parseBackupRequest, withCredentials } from '../../src/cli/setup/remote/backup.js';
+import { accessKeyText, parseBackupRequest, withCredentials } from '../../src/cli/setup/remote/backup.js';
 import { editSettings } from '../../src/cli/setup/remote/config-edit.js';
-import { parseLogin } from '../../src/cli/setup/remote/machines.js';
+import { parseLogin } from '../../src/cli/setup/remote/logins.js';
 import { managedNode } from '../../src/cli/setup/remote/node-update.js';
 import { whyNotCurrent } from '../../src/cli/setup/remote/removal-proof.js';
-import { isCommitted } from '../../src/cli/setup/remote/removal.js';
+import { isCommitted, listenersIn } from '../../src/cli/setup/remote/removal.js';
 import {
   addressEdits,
   parseReplacement,
   planReplacement,
   withEdits,
 } from '../../src/cli/setup/remote/replacement.js';
-import { parseEdits, patternObstacles } from '../../src/cli/setup/remote/settings.js';
-import { MachineShell } from '../../src/cli/setup/remote/shell.js';
-import { valuesIn, type RemoteNode } from '../../src/cli/setup/remote/survey.js';
+import { parseEdits, patternObstacles, reversalFlags } from '../../src/cli/setup/remote/settings.js';
+import { valuesIn, type RemoteNode } from '../../src/cli/setup/remote/remote-node.js';
 import type { MemberList, MemberStatus } from '../../src/cluster/members/member-list.js';
-import { run, useSandbox } from './support.js';
+import { run } from './support.js';
 
 /** test/system/package/cluster-commands.test.ts runs the commands on machines with systemd and sshd. */
 
@@ -27,7 +24,6 @@ const mapOf = (values: Record<string, string[]>): Map<string, string[]> => new M
 
 describe('the commands for a whole cluster', function () {
   this.timeout(60_000);
-  const { path } = useSandbox();
 
   describe('edit a configuration', () => {
     const TEXT = `# About the file.
@@ -61,6 +57,30 @@ last-resort: true
       expect(await editSettings(TEXT, mapOf({ 'last-resort': [] })))
         .to.include('# A weak machine.')
         .and.not.include('last-resort');
+    });
+
+    it('in every form that a node accepts', async () => {
+      const forms = [
+        'idle-ms: &time 5000\nstop-timeout-ms: *time # The same.\n',
+        'idle-ms: [&time 5000]\nkeep-ignore: [a, *time]\n',
+        'idle-ms: 5000\rrun: shop\r',
+        '\uFEFFidle-ms: 5000\r\r\nrun: shop\r\r\n',
+        'idle-ms: 5000\nrun: "shop \\ \n  --fast"\n',
+      ];
+      for (const text of forms) {
+        const edits = mapOf({ 'idle-ms': ['1'] });
+        const expected = new Map([...(await valuesIn(text, '')), ...edits]);
+        expect(await valuesIn(await editSettings(text, edits), ''), text).to.eql(expected);
+      }
+    });
+
+    it('and find the flags that revert that, unless the machines had different values', () => {
+      const edits = mapOf({ 'idle-ms': ['1'], front: [], 'log-format': ['json'] });
+      const earlier = mapOf({ front: ['80=1', '22=2'], 'log-format': ['json'] });
+      expect(reversalFlags([edits, earlier, earlier], edits)?.join(' ')).to.equal(
+        '--unset idle-ms --set front=80=1 --set front=22=2',
+      );
+      expect(reversalFlags([earlier, mapOf({ 'idle-ms': ['2'] })], edits)).to.equal(undefined);
     });
 
     it('only if it lacks the values', async () => {
@@ -98,7 +118,8 @@ last-resort: true
       'only to the whole cluster',
     );
     expect(() => parseLogin('-v')).to.throw('expected HOST');
-    expect(parseLogin('admin@db-1')).to.eql({ user: 'admin', host: 'db-1' });
+    expect(parseLogin('admin@db-1')).to.eql({ user: 'admin', host: 'db-1', others: [] });
+    expect(() => parseLogin('db1,-v')).to.throw('expected HOST');
   });
 
   it("replace only the credentials in a node's variables", () => {
@@ -111,6 +132,28 @@ last-resort: true
       'set both',
     );
     expect(() => parseBackupRequest('/mnt/backup', env)).to.throw('expected s3://');
+  });
+
+  it('say if the access key stays, and that sudo may have removed the new one', () => {
+    const request = parseBackupRequest('s3://bucket/shop', {});
+    expect(accessKeyText(request, false, {}))
+      .to.include('NOT CHANGED')
+      .and.not.include('sudo');
+    expect(accessKeyText(request, false, { SUDO_USER: 'admin' })).to.include(
+      '--preserve-env=PAXOSD_S3_ACCESS_KEY_ID,PAXOSD_S3_SECRET_ACCESS_KEY',
+    );
+  });
+
+  it('recognize a restored service that listens only on loopback', () => {
+    const addresses = ['0100007F', `${'0'.repeat(24)}01000000`, '00000000', '7F00000A', '0'.repeat(32)];
+    const tables = addresses.map((address, i) => `  ${i}: ${address}:1F40 00000000:0000 0A 0\n`).join('');
+    expect(listenersIn(tables).map(({ is_loopback }) => is_loopback)).to.eql([
+      true,
+      true,
+      false,
+      false,
+      false,
+    ]);
   });
 
   describe('replace a member', () => {
@@ -197,35 +240,5 @@ last-resort: true
     const attempt = (script: string) => Promise.resolve({ code: 1, stdout: '', stderr: script });
     const node = { name: 'shop', shell: { attempt } } as unknown as RemoteNode;
     expect(await managedNode(node, 500_000).moveProgram()).to.include('move-program --timeout-ms 500000');
-  });
-
-  describe('use a shell', () => {
-    const open = (prologue = ''): MachineShell =>
-      new MachineShell(
-        'a',
-        spawn('sh', { cwd: path() }),
-        `work=$PWD; printf 'a login script'\n${prologue}\n`,
-      );
-
-    it('that returns the result of each script, and passes its input unchanged', async () => {
-      const shell = open();
-      const input = `'"$(x)\n\\ é`;
-      expect(await shell.attempt(`cat; echo 'it failed' >&2; false; echo more`, input)).to.eql({
-        code: 1,
-        stdout: input,
-        stderr: 'it failed\n',
-      });
-      await shell.run(': > empty');
-      expect([await shell.read(path('empty')), await shell.read(path('absent'))]).to.eql(['', undefined]);
-      await shell.close();
-    });
-
-    it('that names the machine and the cause if it ends', async () => {
-      const shell = open('echo "Permission denied" >&2; exit 255');
-      expect(await shell.run('touch file').catch(String)).to.include(
-        'cannot run commands on a: Permission denied',
-      );
-      expect(existsSync(path('file'))).to.equal(false);
-    });
   });
 });

@@ -32,6 +32,7 @@ async function restart({ versions, installed, comparison, accepts }: Rollout): P
     restart: () => Promise.resolve(void versions.splice(i, 1, installed)),
     deleteRecord: () => Promise.resolve(),
     health: () => Promise.resolve({ obstacle: undefined, failure: undefined }),
+    dependents: () => Promise.resolve({ starting: [], stopped: [] }),
     moveProgram: () => Promise.resolve(undefined),
     log: () => Promise.resolve(''),
   }));

@@ -34,7 +34,7 @@ import {
   type ClusterFlags,
 } from './remote/commands.js';
 import { createCluster } from './remote/create.js';
-import { withMachines } from './remote/machines.js';
+import { withMachines } from './remote/session.js';
 import { decodeInstallation, encodeInstallation, readInstallation } from './transfer.js';
 
 const EXAMPLES = `

@@ -40,6 +40,8 @@ export interface Preview {
   readonly warning: string | undefined;
   /** The machine has the data directory of a node. */
   readonly has_node: boolean;
+  /** The node replicates a program's files. */
+  readonly has_program: boolean;
   /** The result of `findHooks`. */
   readonly hooks: readonly string[];
   /** The input for the preview of an import. */
@@ -72,6 +74,7 @@ export async function install(
       plan,
       warning,
       has_node: machine.data_directory === 'initialized',
+      has_program: machine.keep !== undefined,
       hooks,
       installation: encodeInstallation(await previewInstallation(installation, flags)),
     };

@@ -196,14 +196,14 @@ describeSystems(
       await everywhere(systems, `! grep ^failover-grace-ms ${CONFIG} && test ! -e /etc/paxosd/notes.update`);
     });
 
-    it('name the shell that holds their lock for a command that has vanished', async () => {
+    it('name the shells that hold their locks for a command that has vanished', async () => {
       await systems[1]!.run(`setsid ${SETUP} --set idle-ms=800000 > output 2>&1 & pid=$!
         until grep -q restarting output; do kill -0 $pid; sleep 0.05; done
         kill -STOP $pid; echo $pid > stopped`);
       const command = `${SETUP} --set idle-ms=800000`;
-      for (const system of systems) {
-        const error = await errorOf(first, command);
-        const [, remedy, host] = /"(kill -KILL \d+)" on (\S+)/.exec(error)!;
+      const remedies = [...(await errorOf(first, command)).matchAll(/"(kill -KILL \d+)" on (\S+)/g)];
+      for (const [i, system] of systems.entries()) {
+        const [, remedy, host] = remedies[i]!;
         expect(host).to.equal(system.address);
         await system.run(`${remedy}; flock /run/paxosd-notes.lock true`);
       }
@@ -231,7 +231,7 @@ describeSystems(
       expect(await errorOf(first, `${SETUP} --backup-to ${STORE}`)).to.include('has no credentials');
       const wrong = BACKUP.replace(S3_ENV.PAXOSD_S3_SECRET_ACCESS_KEY, 'wrong');
       await notes.writeDuring(async () => {
-        expect(await errorOf(first, wrong)).to.include('has its earlier configuration again');
+        expect(await errorOf(first, wrong)).to.include('The store rejects the access key');
         await everywhere(systems, 'test ! -e /etc/paxosd/notes.env; test ! -e /etc/paxosd/notes.update');
         const output = await first.run(BACKUP);
         expect(output).to.include('The backup is restorable').and.include('/etc/paxosd/notes.backup.key');

@@ -18,7 +18,8 @@ import type { NodeUpdate } from './restart-executor.js';
 import { rollOut, type RunOptions } from './rolling-restart.js';
 import { editedConfig } from './settings.js';
 import { errorIn } from './shell.js';
-import { readReport, readUnit, refuseIfAny, survey, type RemoteNode } from './survey.js';
+import { readReport, readUnit, type RemoteNode } from './remote-node.js';
+import { refuseIfAny, survey } from './survey.js';
 import type { FileChange } from './update-record.js';
 import { waitWhile } from './waiting.js';
 
@@ -26,6 +27,13 @@ const ACCESS_KEY = ['PAXOSD_S3_ACCESS_KEY_ID', 'PAXOSD_S3_SECRET_ACCESS_KEY'];
 const CREDENTIAL_LINE = /^PAXOSD_S3_\w+=.*\n?/gm;
 
 const KEY_BYTES = 32;
+
+/**
+ * The errors of `paxosd backup --list` with which a node would fail too. It also fails for an empty store, and for
+ * one that only the settings of the node's unit make reachable.
+ */
+const OTHER_BACKUP = /is encrypted with another key|is not encrypted/;
+const DENIED = /InvalidAccessKeyId|SignatureDoesNotMatch|AccessDenied|NoSuchBucket/;
 
 /** The encryption of the backup. An existing one may have none. */
 type Encryption = { readonly path: string; readonly text: string } | undefined;
@@ -72,25 +80,46 @@ export async function addBackup(
   const { nodes } = await survey(machines);
   const operation = `back up ${name}`;
   const encryption = await encryptionOf(nodes, url, operation);
-  const obstacles = await Promise.all(nodes.map((node) => credentialObstacles(node, nodes, request)));
-  refuseIfAny(operation, obstacles.flat());
+  const obstacles = await Promise.all(nodes.map((node) => storeObstacles(node, nodes, request, encryption)));
+  refuseIfAny(operation, [...new Set(obstacles.flat())]);
   const updates = new Map<RemoteNode, NodeUpdate>();
   for (const node of nodes) {
     const files = await filesFor(node, request, encryption);
     if (files.length > 0) updates.set(node, { files });
   }
+  const changed = [...updates.values()].flatMap(({ files }) => files.map(({ path }) => path));
+  const has_new_key = changed.includes(pathsFor(name).environment);
+  const key_text = accessKeyText(request, has_new_key);
   const how =
     encryption === undefined ? 'without encryption, as before' : `encrypted with ${encryption.path}`;
-  const summary = `Back up continuously to ${url}, ${how}, and then test a restore.`;
-  await rollOut(nodes, { operation, summary, updates }, options);
+  const summary = `Back up continuously to ${url}, ${how}, and then test a restore. ${key_text}`;
+  const has_no_backup = nodes.some(({ values }) => !values.has('backup-to') && !values.has('witness'));
+  const way_back = has_no_backup
+    ? `Run ${machines.setupCommand('--unset', 'backup-to', '--unset', 'backup-key')}.`
+    : 'Repeat this command with the earlier URL and access key. Revoke no access key until one of the two has succeeded.';
+  await rollOut(machines, nodes, { operation, summary, updates, way_back }, options);
   await verify(nodes, url, options.timeout_ms);
-  const { config, key, variables, override } = pathsFor(name);
   print(
-    `\n${paragraph('A restore after the loss of all machines needs the URL, the access key and these files. COPY THEM ELSEWHERE NOW:')}\n`,
+    paragraph(
+      has_new_key ? "Every machine now has the access key from this command's environment." : key_text,
+    ),
   );
-  if (encryption !== undefined) print(`  ${encryption.path} (the backup is unreadable without it)\n`);
-  print(`  ${config}\n  ${key}\n`);
-  print(`  ${dirname(override)} and ${variables}, if they exist\n`);
+  print(keepList(name, encryption));
+}
+
+/** docs/guides/backup.md restores a cluster from exactly these. */
+function keepList(name: string, encryption: Encryption): string {
+  const { config, override } = pathsFor(name);
+  const own_files = `${dirname(config)}/${name}.`;
+  const other_key =
+    encryption === undefined || encryption.path.startsWith(own_files) ? [] : [encryption.path];
+  const paths = [`${own_files}*`, commandLine([dirname(override), ...other_key])].join(' ');
+  const key_note = encryption === undefined ? '' : ` The backup is unreadable without ${encryption.path}.`;
+  const text =
+    'A restore after the loss of all machines needs your program or application with its own configuration, and the ' +
+    `node's files, which include the keys.${key_note} Run this as root on one of the machines, again after each ` +
+    'change of the settings or the keys, and COPY THE ARCHIVE ELSEWHERE NOW:';
+  return `\n${paragraph(text)}\n  (umask 077; tar --create --absolute-names --file ${name}-setup.tar ${paths})\n`;
 }
 
 function backsUpTo({ values }: RemoteNode, url: string): boolean {
@@ -118,29 +147,67 @@ async function encryptionOf(
   return { path, text };
 }
 
-/** A node tests only a store that is new to it, so other credentials for its present one are tested here. */
-async function credentialObstacles(
+/** Returns the sentence that says whether the machines get the access key of this command. */
+export function accessKeyText(
+  { credentials }: BackupRequest,
+  has_changed: boolean,
+  env = process.env,
+): string {
+  if (has_changed) return "The machines get the access key from this command's environment.";
+  if (credentials !== undefined) {
+    return 'The access key is not changed, because every machine already has it.';
+  }
+  const hint =
+    env['SUDO_USER'] === undefined
+      ? ''
+      : ` sudo removes them, unless you run "sudo --preserve-env=${ACCESS_KEY.join()}".`;
+  return `THE ACCESS KEY IS NOT CHANGED, because this command has neither ${ACCESS_KEY.join(' nor ')}.${hint}`;
+}
+
+/** Returns the command that runs `words` with the variables of `file`, as systemd reads them for the node. */
+function withVariables(file: string, words: readonly string[]): string {
+  const options = `--quiet --collect --pipe --property=EnvironmentFile=${file} --setenv=TMPDIR=/var/tmp`;
+  return `systemd-run ${options} ${commandLine(words)}`;
+}
+
+/**
+ * Tests the store with the machine's later variables and key, so that no node is restarted in vain. A node tests only
+ * a store that is new to it, so other credentials for its present one must pass here.
+ */
+async function storeObstacles(
   node: RemoteNode,
   all: readonly RemoteNode[],
   { url, credentials }: BackupRequest,
+  encryption: Encryption,
 ): Promise<string[]> {
   const { name, shell } = node;
-  const { config, environment } = pathsFor(name);
+  const { environment } = pathsFor(name);
   const current = (await shell.read(environment)) ?? '';
-  if (credentials === undefined) {
-    if (current.match(CREDENTIAL_LINE) !== null) return [];
+  if (credentials === undefined && current.match(CREDENTIAL_LINE) === null) {
+    const hint =
+      process.env['SUDO_USER'] === undefined ? '' : ', and pass them through sudo with --preserve-env';
     return [
-      `${shell.host}: ${environment} has no credentials. Set ${ACCESS_KEY.join(' and ')} for this command.`,
+      `${shell.host}: ${environment} has no credentials. Set ${ACCESS_KEY.join(' and ')} for this command${hint}.`,
     ];
   }
-  if (withCredentials(current, credentials) === current || !all.every((one) => backsUpTo(one, url))) {
-    return [];
+  const variables = credentials === undefined ? current : withCredentials(current, credentials);
+  const is_present_store = all.every((one) => backsUpTo(one, url));
+  if (is_present_store && variables === current) return [];
+  await shell.run('cat > "$work/backup.env"', variables);
+  await shell.run('umask 077; cat > "$work/backup.key"', encryption?.text);
+  const list = withVariables('"$work/backup.env"', ['paxosd', 'backup', '--list', url]);
+  const result = await shell.attempt(
+    encryption === undefined ? list : `${list} --backup-key "$work/backup.key"`,
+  );
+  if (result.code === 0) return [];
+  const cause = errorIn(result);
+  if (is_present_store) return [`${shell.host}: The new credentials cannot read the backup: ${cause}`];
+  if (OTHER_BACKUP.test(cause)) {
+    return [
+      `${url} has a backup that this cluster's key cannot read. Choose another prefix for a new backup.`,
+    ];
   }
-  const list = commandLine(['paxosd', 'backup', '--list', url, '--config', config]);
-  const result = await shell.attempt(`set -a; eval "$(cat)"; ${list}`, credentials);
-  return result.code === 0
-    ? []
-    : [`${shell.host}: The new credentials cannot read the backup: ${errorIn(result)}`];
+  return DENIED.test(cause) ? [`${shell.host}: The store rejects the access key: ${cause}`] : [];
 }
 
 /** Returns those files that differ on the machine, with the configuration last. */
@@ -193,21 +260,13 @@ async function verify(nodes: readonly RemoteNode[], url: string, timeout_ms: num
     if (backup?.url === url && backup.restorable_from_at_ms !== null) return undefined;
     return backup?.problems[0]?.text ?? 'The first upload has not finished.';
   }, timeout_ms);
-  const remedy = 'The nodes keep the new settings. Repeat this command to test the backup again';
+  const remedy = 'The nodes keep their settings for this backup, and the same command tests it again';
   if (obstacle !== undefined || follower === undefined) {
     throw new CommandFailure(`the backup is not restorable yet. ${obstacle}\n${remedy}`);
   }
   const { config, environment } = pathsFor(follower.name);
-  const in_unit = [
-    'systemd-run',
-    '--quiet',
-    '--collect',
-    '--pipe',
-    `--property=EnvironmentFile=${environment}`,
-    '--setenv=TMPDIR=/var/tmp',
-  ];
   const result = await follower.shell.attempt(
-    commandLine([...in_unit, 'paxosd', 'backup', '--check', url, '--config', config]),
+    withVariables(environment, ['paxosd', 'backup', '--check', url, '--config', config]),
   );
   if (result.code !== 0) {
     throw new CommandFailure(

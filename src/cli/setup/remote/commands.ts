@@ -8,10 +8,12 @@ import { CONFIG_DIRECTORY, configsIn } from '../../config/default-config.js';
 import { print } from '../../terminal/print.js';
 import { nameFor } from '../first-machine.js';
 import { addBackup, parseBackupRequest } from './backup.js';
-import { parseLogin, withMachines, type Login, type Machines } from './machines.js';
+import { parseLogin, type Login } from './logins.js';
+import type { Machines } from './machines.js';
 import { removeCluster } from './removal.js';
 import { parseReplacement, replaceMachine } from './replacement.js';
-import { rollOut, type RunOptions } from './rolling-restart.js';
+import { hasApplication, rollOut, type RunOptions } from './rolling-restart.js';
+import { withMachines } from './session.js';
 import { changeSettings, parseEdits } from './settings.js';
 import { survey } from './survey.js';
 import { upgrade } from './upgrade.js';
@@ -52,8 +54,8 @@ export function runOptionsOf({ yes, timeoutMs, stopIfDifferent }: RemoteFlags): 
 function addRemoteFlags(command: Command): Command {
   return command
     .option(
-      '--ssh <[user@]host>',
-      'one machine of the cluster, and the user for ssh to all of them (default: this machine)',
+      '--ssh <[user@]host,…>',
+      'one machine of the cluster, and the user for ssh to all of them; list more if ssh has other names for them (default: this machine)',
       parseLogin,
     )
     .addOption(
@@ -132,17 +134,21 @@ export function addRestart(program: Command): void {
     .addHelpText('after', RESTART_EXAMPLES)
     .action(async (target: string | undefined, flags: RemoteFlags) => {
       const name = nameFor(target ?? (await onlyName(flags)));
-      await withMachines(name, flags.ssh, async (machines) => {
-        const { nodes } = await survey(machines);
-        const updates = new Map(nodes.map((node) => [node, { files: [] }]));
-        await rollOut(
-          nodes,
-          { operation: `restart ${name}`, summary: `Restart ${name}.`, updates },
-          runOptionsOf(flags),
-        );
-        print(`All nodes of ${name} have restarted.\n`);
-      });
+      await withMachines(name, flags.ssh, (machines) => restartNodes(machines, runOptionsOf(flags)));
     });
+}
+
+async function restartNodes(machines: Machines, options: RunOptions): Promise<void> {
+  const { name } = machines;
+  const { nodes } = await survey(machines);
+  const updates = new Map(nodes.map((node) => [node, { files: [] }]));
+  const way_back = hasApplication(nodes)
+    ? 'Install the earlier version of the application on every machine, and repeat this command.'
+    : "Restore the program's earlier files and configuration on every machine. A program that is down then starts " +
+      'by itself. Once it serves, repeat this command.';
+  const change = { operation: `restart ${name}`, summary: `Restart ${name}.`, updates, way_back };
+  await rollOut(machines, nodes, change, options);
+  print(`All nodes of ${name} have restarted.\n`);
 }
 
 /** With `--ssh`, the files of this machine may describe another cluster. */

@@ -1,8 +1,9 @@
 /** Changes settings in the text of a configuration file, and retains its other settings and its comments. */
 import { isDeepStrictEqual } from 'node:util';
-import type { Node, Pair } from 'yaml';
+import type { Document, Node, Pair } from 'yaml';
+import { decodeTextFile } from '../../../common/text-file.js';
 import { nameOf, REPLACEABLE } from '../../config/config-file.js';
-import { valuesIn } from './survey.js';
+import { valuesIn } from './remote-node.js';
 
 /** The new values of each setting. A setting without any is removed. */
 export type Edits = ReadonlyMap<string, readonly string[]>;
@@ -13,7 +14,10 @@ export async function editSettings(text: string, edits: Edits): Promise<string> 
   const needed = [...edits].filter(([name, values]) => !isDeepStrictEqual(values, current.get(name) ?? []));
   if (needed.length === 0) return text;
   const { isMap, isNode, isScalar, parseDocument, visit } = await import('yaml');
-  const document = parseDocument(text, { schema: 'failsafe', uniqueKeys: false });
+  const document = parseDocument(decodeTextFile(Buffer.from(text)), {
+    schema: 'failsafe',
+    uniqueKeys: false,
+  });
   const root = document.contents;
   if (!isMap(root)) throw new Error('the configuration has no settings');
   const pairs: Pair[] = root.items;
@@ -31,6 +35,7 @@ export async function editSettings(text: string, edits: Edits): Promise<string> 
     const position = matches[0] === undefined ? pairs.length : pairs.indexOf(matches[0]);
     // The comments of the old setting move above the new one, or else above the next.
     const comments = matches.flatMap(({ key, value }) => [...commentsIn(key), ...commentsIn(value)]);
+    await inlineAliases(document, matches);
     for (const pair of matches) pairs.splice(pairs.indexOf(pair), 1);
     if (values.length > 0) {
       const pair = document.createPair(name, values.length === 1 ? values[0] : values, { flow: true });
@@ -41,5 +46,28 @@ export async function editSettings(text: string, edits: Edits): Promise<string> 
     if (isNode(next)) next.commentBefore = joined([...comments, next.commentBefore]);
     else document.comment = joined([...comments, document.comment]);
   }
-  return document.toString({ lineWidth: 0, flowCollectionPadding: false });
+  const edited = document.toString({ lineWidth: 0, flowCollectionPadding: false });
+  const result = await valuesIn(edited, 'the edited configuration');
+  const other = [...new Set([...current.keys(), ...result.keys()])].find(
+    (name) => !edits.has(name) && !isDeepStrictEqual(result.get(name), current.get(name)),
+  );
+  if (other !== undefined) throw new Error(`the edit would also change ${other}`);
+  return edited;
+}
+
+/** Replaces each alias of a value in `pairs` with that value, so that they can be removed. */
+async function inlineAliases(document: Document, pairs: readonly Pair[]): Promise<void> {
+  const { isNode, visit } = await import('yaml');
+  const removed = new Set<unknown>();
+  for (const node of pairs.flatMap(({ key, value }) => [key, value])) {
+    if (isNode(node)) visit(node, { Node: (_, inner) => void removed.add(inner) });
+  }
+  visit(document, {
+    Alias: (_, alias) => {
+      const target = alias.resolve(document);
+      if (target === undefined || !removed.has(target)) return undefined;
+      const { comment, commentBefore } = alias;
+      return Object.assign(document.createNode(target.toJSON()), { comment, commentBefore });
+    },
+  });
 }

@@ -3,14 +3,14 @@
  * Those commands decide everything. This previews them all before it executes the first.
  */
 import { VERSION, type Address } from '../../../index.js';
-import { paragraph } from '../../terminal/columns.js';
-import { CommandFailure } from '../../terminal/failure.js';
 import { print } from '../../terminal/print.js';
 import { commandLine } from '../../terminal/shell.js';
 import { confirm, warn } from '../execution.js';
 import { hookList } from '../hooks.js';
 import type { Preview } from '../install.js';
+import type { Installation } from '../installation.js';
 import type { Machines } from './machines.js';
+import { REPEAT } from './outcome.js';
 import type { RunOptions } from './rolling-restart.js';
 import { errorIn, type MachineShell } from './shell.js';
 import { refuseIfAny } from './survey.js';
@@ -73,20 +73,21 @@ export async function createCluster(
   const warning = warnings.filter((text) => text !== undefined).join('\n') || undefined;
   await confirm(warning, yes);
 
-  print(`${first.host}: creating the cluster\n`);
-  let conclusion = await first.run(`${command} --stage execute`);
+  const { replaces } = JSON.parse(installation) as Pick<Installation, 'replaces'>;
+  const back = first_preview.has_program
+    ? `If a node runs, run ${machines.setupCommand('--undo')}.`
+    : `To abandon the cluster, run "systemctl disable --now paxosd@${name}" on every machine.`;
+  await machines.begin(shells, {
+    // A cluster that existed before must not be removed by mistake.
+    waysOut: () => ({ finish: REPEAT, back: has_node ? undefined : back }),
+    original: replaces === undefined ? undefined : { host: first.host, unit: replaces },
+  });
+  print(`${first.host}: ${has_node ? 'starting its existing node' : 'creating the cluster'}\n`);
+  let conclusion = await first.change(`${command} --stage execute`);
   for (const shell of others) {
     print(`${shell.host}: joining the cluster\n`);
-    const result = await shell.attempt(
-      importCommand(name, 'execute'),
-      await first.run(`paxosd setup ${name} --export`),
-    );
-    if (result.code !== 0) {
-      throw new CommandFailure(
-        `${shell.host}: ${errorIn(result)}\n${paragraph(`The cluster runs on ${first.host}, but not on all machines.`).trimEnd()}`,
-      );
-    }
-    conclusion = result.stdout;
+    const exported = await first.run(`paxosd setup ${name} --export`);
+    conclusion = await shell.change(importCommand(name, 'execute'), exported);
   }
   print(conclusion + hookList(all_hooks));
   if (yes) warn(warning);

@@ -1,10 +1,11 @@
 /** The scripts that change one machine and restart its node. */
 import { pathsFor } from '../../derive/files.js';
 import { commandLine } from '../../terminal/shell.js';
+import { dependentStates, runningDependents } from './dependents.js';
 import { whyFailed, whyUnready } from './observation.js';
 import type { ManagedNode } from './restart-executor.js';
 import { errorIn, type MachineShell } from './shell.js';
-import { readReadiness, type RemoteNode } from './survey.js';
+import { readReadiness, type RemoteNode } from './remote-node.js';
 import type { FileChange } from './update-record.js';
 
 const LOG_LINES = 10;
@@ -36,24 +37,16 @@ async function stage(shell: MachineShell, files: readonly NewFile[]): Promise<st
 }
 
 export async function writeFiles(shell: MachineShell, files: readonly NewFile[]): Promise<void> {
-  await shell.run(await stage(shell, files));
-}
-
-/** Returns a script that prints the running units which systemd stops with the node, but does not start with it. */
-export function dependentsScript(name: string): string {
-  return `for unit in $(systemctl show --value --property RequiredBy,RequisiteOf,BoundBy,ConsistsOf paxosd@${name}); do
-      if systemctl is-active --quiet "$unit"; then printf '%s\\n' "$unit"; fi
-    done`;
+  await shell.change(await stage(shell, files));
 }
 
 /** The node and its dependents start again even if `while_stopped` fails. */
-function restartScript(name: string, while_stopped = 'true'): string {
+function restartScript(name: string, dependents: readonly string[], while_stopped = 'true'): string {
   return `systemctl daemon-reload
-    dependents=$(${dependentsScript(name)})
     systemctl stop paxosd@${name}
     systemctl reset-failed paxosd@${name} 2>/dev/null || true
     status=0; ${while_stopped} || status=$?
-    systemctl start --no-block paxosd@${name} $dependents
+    ${commandLine(['systemctl', 'start', '--no-block', '--', `paxosd@${name}`, ...dependents])}
     exit $status`;
 }
 
@@ -62,6 +55,8 @@ export function managedNode(node: RemoteNode, timeout_ms: number): ManagedNode {
   const { name, shell } = node;
   const { config, update: record_path } = pathsFor(name);
   const unit = `paxosd@${name}`;
+  // After a failed start they no longer run, but the next restart must start them too.
+  let dependents: string[] = [];
   return {
     host: shell.host,
     unit,
@@ -70,7 +65,8 @@ export function managedNode(node: RemoteNode, timeout_ms: number): ManagedNode {
     async restart({ files, while_stopped }, record) {
       const record_file = { path: record_path, after: JSON.stringify(record, undefined, 2), mode: 0o600 };
       const install = await stage(shell, record.length === 0 ? files : [record_file, ...files]);
-      await shell.run(`${install}\n${restartScript(name, while_stopped)}`);
+      dependents = [...new Set([...dependents, ...(await runningDependents(name, shell))])];
+      await shell.change(`${install}\n${restartScript(name, dependents, while_stopped)}`);
     },
     async deleteRecord() {
       await shell.run(`rm -f ${record_path}; sync /etc/paxosd`);
@@ -79,6 +75,7 @@ export function managedNode(node: RemoteNode, timeout_ms: number): ManagedNode {
       const report = await readReadiness(node);
       return { obstacle: whyUnready(report), failure: whyFailed(report) };
     },
+    dependents: () => dependentStates(shell, dependents),
     async moveProgram() {
       const result = await shell.attempt(`paxosd move-program --timeout-ms ${timeout_ms} --config ${config}`);
       return result.code === 0 ? undefined : errorIn(result);

@@ -3,7 +3,7 @@ import type { MemberList, MemberStatus } from '../../../cluster/members/member-l
 import { describeRollout } from '../../../cluster/members/rollout.js';
 import { whyNotRunning } from '../readiness.js';
 import type { ClusterState, NodeState, StandbyState } from './rolling-plan.js';
-import { readMembers, readReadiness, type NodeReport, type RemoteNode } from './survey.js';
+import { readMembers, readReadiness, type NodeReport, type RemoteNode } from './remote-node.js';
 
 /** A program that the node has started this often without success will not come up by itself. */
 const MAX_STARTS = 3;

@@ -27,14 +27,18 @@ import { CommandFailure } from '../../terminal/failure.js';
 import { print } from '../../terminal/print.js';
 import { commandLine } from '../../terminal/shell.js';
 import { undoDirectory } from '../undo.js';
+import { runningDependents } from './dependents.js';
 import type { Machines } from './machines.js';
-import { dependentsScript, writeFiles } from './node-update.js';
+import { writeFiles } from './node-update.js';
+import { REPEAT, type WaysOut } from './outcome.js';
 import { whyNotCurrent } from './removal-proof.js';
 import { confirmPlan, type RunOptions } from './rolling-restart.js';
 import type { MachineShell } from './shell.js';
-import { readMembers, readReport, readUnit, refuseIfAny, survey, type RemoteNode } from './survey.js';
+import { readMembers, readReport, readUnit, type RemoteNode } from './remote-node.js';
+import { refuseIfAny, survey } from './survey.js';
 import { waitWhile } from './waiting.js';
 
+const READ_SOCKETS = 'cat /proc/net/tcp*';
 const READ_BOOT_ID = 'cat /proc/sys/kernel/random/boot_id';
 
 /** The contents of /etc/paxosd/NAME.removal. */
@@ -76,11 +80,26 @@ export async function removeCluster(machines: Machines, options: RunOptions): Pr
   await confirmPlan(summary, steps, options);
 
   const { data, removal: path } = pathsFor(name);
-  if (!(await isCommitted(name, removal, source))) {
+  const is_committed = await isCommitted(name, removal, source);
+  const has_service = (await hostRunning(service, all)) !== undefined;
+  let stage: Stage = is_committed || has_service ? 'committed' : 'stopping';
+  await machines.begin(all, {
+    waysOut: () => waysOutAt(stage, name, removal),
+    original: service === undefined ? undefined : { host: primary, unit: service },
+  });
+  if (!is_committed) {
     for (const shell of all) await writeFiles(shell, [{ path, after: JSON.stringify(removal), mode: 0o600 }]);
-    for (const shell of all) await shell.run(`systemctl disable paxosd@${name}; sync -f /etc`);
-    for (const shell of all) await shell.run(`systemctl stop paxosd@${name}`);
+    for (const shell of all) await shell.change(`systemctl disable paxosd@${name}; sync -f /etc`);
+    for (const shell of all) await shell.change(`systemctl stop paxosd@${name}`);
     await source.run(commandLine(['sync', '-f', directory]));
+    const host = await hostRunning(service, all);
+    if (host !== undefined) {
+      stage = 'committed';
+      throw new CommandFailure(
+        `${service} runs on ${host}, so its files may be newer than the cluster's. The nodes stay stopped. ` +
+          'See "Removing paxosd by hand" in docs/reference/cluster-commands.md',
+      );
+    }
     await requireCurrent(name, removal, all, source);
   }
   print(
@@ -92,14 +111,29 @@ export async function removeCluster(machines: Machines, options: RunOptions): Pr
     service === undefined
       ? ''
       : `systemctl unmask ${commandLine([service])}; systemctl enable --now ${commandLine([service])}`;
-  await source.run([moveScript([data], destination), retireStateScript(removal), start].join('\n'));
+  stage = 'committed';
+  await source.change([moveScript([data], destination), retireStateScript(removal), start].join('\n'));
   const { config, key, backup_key, environment, variables, override, update } = pathsFor(name);
   const files = [data, key, backup_key, environment, variables, dirname(override), update, config];
-  for (const shell of all) {
-    await shell.run(`${moveScript(files, destination)}\nsystemctl daemon-reload`);
-  }
-  for (const shell of all) await shell.run(`rm -f ${path}`);
+  for (const shell of all) await shell.change(`${moveScript(files, destination)}\nsystemctl daemon-reload`);
+  stage = 'removed';
+  for (const shell of all) await shell.change(`rm -f ${path}`);
   await conclude(removal, source, options.timeout_ms);
+}
+
+/** From `committed` on, the program may have run without the cluster. Once `removed`, no machine has a node. */
+type Stage = 'stopping' | 'committed' | 'removed';
+
+function waysOutAt(stage: Stage, name: string, { primary, directory, service }: Removal): WaysOut {
+  const { removal: path } = pathsFor(name);
+  if (stage === 'stopping') {
+    const script = `systemctl enable --now --no-block paxosd@${name} && rm -f ${path}`;
+    return { finish: REPEAT, back: `Run "${script}" on every machine.` };
+  }
+  const back = `Start no node, because its data may be outdated. Finish first, and then set up a new cluster from ${primary}.`;
+  if (stage === 'committed') return { finish: REPEAT, back };
+  const start = `Check that ${service ?? 'the program'} runs on ${primary}, with its data in ${directory}.`;
+  return { finish: `Run "rm -f ${path}" on every machine. ${start}`, back };
 }
 
 /** A record is obsolete if every node is enabled, because the cluster may have changed since. */
@@ -202,7 +236,7 @@ async function newRemoval(machines: Machines): Promise<Removal> {
   refuseIfAny(`undo ${name}`, (await Promise.all(nodes.map(mountObstacles))).flat());
   const dependents: Record<string, string[]> = {};
   for (const node of nodes) {
-    dependents[node.shell.host] = (await node.shell.run(dependentsScript(name))).match(/.+/g) ?? [];
+    dependents[node.shell.host] = await runningDependents(name, node.shell);
   }
   return {
     replicas: others.map((node) => node.shell.host),
@@ -228,14 +262,15 @@ async function mountObstacles({ name, shell }: RemoteNode): Promise<string[]> {
 }
 
 /** A node would set aside the files that the service has changed, if the user has started that by hand. */
-async function requireStoppedService(service: string, all: readonly MachineShell[]): Promise<void> {
+async function hostRunning(
+  service: string | undefined,
+  all: readonly MachineShell[],
+): Promise<string | undefined> {
+  if (service === undefined) return undefined;
   for (const shell of all) {
-    if ((await readUnit(shell, service))['ActiveState'] !== 'active') continue;
-    throw new CommandFailure(
-      `${service} runs on ${shell.host}, so its files may be newer than the cluster's. The nodes stay stopped. ` +
-        'See "Removing paxosd by hand" in docs/reference/cluster-commands.md',
-    );
+    if ((await readUnit(shell, service))['ActiveState'] === 'active') return shell.host;
   }
+  return undefined;
 }
 
 async function requireCurrent(
@@ -245,7 +280,6 @@ async function requireCurrent(
   source: MachineShell,
 ): Promise<void> {
   const { data, removal: path } = pathsFor(name);
-  if (removal.service !== undefined) await requireStoppedService(removal.service, all);
   const nodes = await Promise.all(
     all
       .filter(({ host }) => !removal.witnesses.includes(host))
@@ -263,7 +297,7 @@ async function requireCurrent(
   if (doubt === undefined) return;
   for (const shell of all) {
     const units = commandLine([`paxosd@${name}`, ...(removal.dependents[shell.host] ?? [])]);
-    await shell.run(`systemctl enable paxosd@${name}; systemctl start --no-block -- ${units}`);
+    await shell.change(`systemctl enable paxosd@${name}; systemctl start --no-block -- ${units}`);
   }
   for (const shell of all) await shell.run(`rm -f ${path}`);
   throw new CommandFailure(
@@ -332,10 +366,12 @@ async function conclude(removal: Removal, source: MachineShell, timeout_ms: numb
       `the cluster was removed, but ${service} does not serve on ${primary}. See "journalctl -u ${service}" there. ${rest}`,
     );
   }
+  const listeners = listenersIn(await source.run(READ_SOCKETS)).filter(({ port }) => ports.includes(port));
+  const clients = listeners.every(({ is_loopback }) => is_loopback)
+    ? ', but only on loopback. If you have moved it there for the proxy, revert that edit and restart it. Otherwise point its clients there'
+    : '. Point its clients there';
   print(
-    paragraph(
-      `${service} runs on ${primary}, and listens on port ${ports.join(', ')}. Point its clients there. ${rest}`,
-    ),
+    paragraph(`${service} runs on ${primary}, and listens on port ${ports.join(', ')}${clients}. ${rest}`),
   );
 }
 
@@ -349,7 +385,7 @@ async function awaitService(
   let is_serving = false;
   await waitWhile(async () => {
     const { ActiveState: state = '' } = await readUnit(shell, service);
-    const listening = listeningPortsIn(await shell.run('cat /proc/net/tcp*'));
+    const listening = listenersIn(await shell.run(READ_SOCKETS)).map(({ port }) => port);
     is_serving = state === 'active' && ports.every((port) => listening.includes(port));
     const has_stopped = state === 'failed' || state === 'inactive';
     return is_serving || has_stopped
@@ -359,9 +395,10 @@ async function awaitService(
   return is_serving;
 }
 
-/** Parses the tables /proc/net/tcp and tcp6, in which the state 0A means listening. */
-function listeningPortsIn(tables: string): number[] {
-  return [...tables.matchAll(/^ *\d+: \w+:(\w{4}) \S+ 0A /gm)].map(([, port = '']) =>
-    Number.parseInt(port, 16),
-  );
+/** Parses the tables /proc/net/tcp and tcp6, in which the state 0A means listening and addresses are little-endian. */
+export function listenersIn(tables: string): { readonly port: number; readonly is_loopback: boolean }[] {
+  return [...tables.matchAll(/^ *\d+: (\w+):(\w{4}) \S+ 0A /gm)].map(([, address = '', port = '']) => ({
+    port: Number.parseInt(port, 16),
+    is_loopback: /^((0{16}F{4}0{4})?\w{6}7F|0{24}01000000)$/.test(address),
+  }));
 }

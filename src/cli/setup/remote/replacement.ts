@@ -17,10 +17,12 @@ import { importCommand, releaseObstacles } from './create.js';
 import type { Machines } from './machines.js';
 import { writeFiles } from './node-update.js';
 import { isVoter } from './observation.js';
+import { REPEAT } from './outcome.js';
 import { confirmPlan, type RunOptions } from './rolling-restart.js';
 import { editedConfig } from './settings.js';
 import { errorIn } from './shell.js';
-import { hostOf, joinOf, readMembers, refuseIfAny, survey, type RemoteNode, type Values } from './survey.js';
+import { readMembers, type RemoteNode, type Values } from './remote-node.js';
+import { hostOf, joinOf, refuseIfAny, survey } from './survey.js';
 import { waitWhile } from './waiting.js';
 
 export interface Replacement {
@@ -45,6 +47,10 @@ export interface ReplacementPlan {
   readonly lost: MemberStatus | undefined;
 }
 
+function noMemberText({ members }: MemberList, host: string): string {
+  return `No member is at ${host}. The members are at ${members.map(hostOf).join(', ')}. Use node addresses, and not aliases of ssh.`;
+}
+
 /** Returns the plan, or the obstacle. `has_data`: the new machine has the data directory of a node. Pure. */
 export function planReplacement(
   list: MemberList,
@@ -61,9 +67,7 @@ export function planReplacement(
   if (present !== undefined && has_data && (old === undefined || old === present)) {
     return { address: present.address, lost: undefined };
   }
-  if (old === undefined) {
-    return `No member is at ${old_host}. The members are at ${list.members.map(hostOf).join(', ')}.`;
-  }
+  if (old === undefined) return noMemberText(list, old_host);
   if (old.presence === 'here') return running;
   if (old.witness) {
     return `${old_host} is a witness, whose configuration differs from the others. Replace it by hand.`;
@@ -104,7 +108,11 @@ export async function replaceMachine(
   const { old_host, new_host } = replacement;
   const { config, data } = pathsFor(name);
   const operation = `replace ${old_host}`;
-  const { list, nodes } = await survey(machines, [old_host, new_host]);
+  const { list, nodes } = await survey(machines, [old_host, new_host], (found) => {
+    // The survey would wait for the lost machine, which it skips only under its own address.
+    const is_known = found.members.some((member) => [old_host, new_host].includes(hostOf(member)));
+    refuseIfAny(operation, is_known ? [] : [noMemberText(found, old_host)]);
+  });
   await machines.lock([new_host]);
   const target = await machines.at(new_host);
   const plan = planReplacement(list, replacement, (await target.read(identityPath(data))) !== undefined);
@@ -152,19 +160,26 @@ export async function replaceMachine(
     if ((await node.shell.read(config)) === node.config) continue;
     refuseIfAny(operation, [`${node.shell.host}: ${config} was edited meanwhile. Repeat this command.`]);
   }
+  const back =
+    `If "paxosd members" lists a new member at ${plan.address}, the old one cannot return. Otherwise start the old ` +
+    `machine, and put ${old_host} back into any changed configuration.`;
+  const shells = [...nodes.map(({ shell }) => shell), target];
+  await machines.begin(shells, { waysOut: () => ({ finish: REPEAT, back }) });
   for (const { node, files } of changes) await writeFiles(node.shell, files);
-  if (request !== undefined) await source.shell.run(request);
+  if (request !== undefined) await source.shell.change(request);
   print(`${new_host}: joining the cluster\n`);
-  await target.run(importCommand(name, 'execute'), (await exportFrom([source])).installation);
-  const obstacle = await waitWhile(
-    async () => (await readMembers(name, source.shell)).change ?? undefined,
-    options.timeout_ms,
-  );
-  if (obstacle !== undefined) {
-    throw new CommandFailure(`the replacement is not complete: ${obstacle}. Repeat this command`);
-  }
+  await target.change(importCommand(name, 'execute'), (await exportFrom([source])).installation);
+  await awaitMembership(source, options.timeout_ms);
   print(await source.shell.run(`paxosd members --config ${config}`));
   print(hookList(preview.hooks.map((place) => `${new_host}:${place}`)));
+}
+
+async function awaitMembership({ name, shell }: RemoteNode, timeout_ms: number): Promise<void> {
+  const obstacle = await waitWhile(
+    async () => (await readMembers(name, shell)).change ?? undefined,
+    timeout_ms,
+  );
+  if (obstacle !== undefined) throw new CommandFailure(`the replacement is not complete: ${obstacle}`);
 }
 
 /** Edits the file `config` in the output of `--export`. */

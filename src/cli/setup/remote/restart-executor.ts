@@ -10,6 +10,7 @@
  */
 import { paragraph } from '../../terminal/columns.js';
 import { CommandFailure } from '../../terminal/failure.js';
+import type { DependentStates } from './dependents.js';
 import {
   nextAction,
   standbysBeforeCutover,
@@ -46,6 +47,8 @@ export interface ManagedNode {
   restart(update: NodeUpdate, record: readonly FileChange[]): Promise<void>;
   deleteRecord(): Promise<void>;
   health(): Promise<Health>;
+  /** The units that were running before a restart, and that systemd has stopped with the node. */
+  dependents(): Promise<DependentStates>;
   /** Resolves to the error, if any. */
   moveProgram(): Promise<string | undefined>;
   /** Resolves to the last lines of the node's log. */
@@ -118,7 +121,8 @@ export class RollingRestart {
       // The answer may take minutes, so the cluster is observed again.
       if (await this.#reviewCutover(node, standbys)) continue;
       if (is_primary) {
-        await this.#switchOver(node, moved_from.has(node));
+        const has_files = [...updates.values()].some(({ files }) => files.length > 0);
+        await this.#switchOver(node, moved_from.has(node), has_files);
         moved_from.add(node);
       } else {
         await this.#restart(node, pending.get(node) ?? { files: [] });
@@ -154,9 +158,7 @@ export class RollingRestart {
       return undefined;
     });
     if (turn !== undefined) return turn;
-    throw new CommandFailure(
-      `the rolling restart has stopped before ${hostsOf(pending)}. ${reason}\nFix the cause, and repeat this command`,
-    );
+    throw new CommandFailure(`the rolling restart has stopped before ${hostsOf(pending)}. ${reason}`);
   }
 
   /** Prints the comparisons of the `standbys`. Resolves to whether that has needed a decision. */
@@ -181,17 +183,17 @@ export class RollingRestart {
     );
   }
 
-  /** If the program `has_returned` after one switchover, it does not stay up on the restarted nodes. */
-  async #switchOver(node: ManagedNode, has_returned: boolean): Promise<void> {
+  /**
+   * If the program `has_returned` after one switchover, it does not stay up on the restarted nodes. Only a command
+   * that `has_files` can revert its change.
+   */
+  async #switchOver(node: ManagedNode, has_returned: boolean, has_files: boolean): Promise<void> {
     if (!has_returned) this.runtime.print(`${node.host}: moving the program\n`);
     const cause = has_returned ? 'it has returned to this node' : await node.moveProgram();
     if (cause === undefined) return;
-    const outcome = await this.#revertAll(cause);
+    const outcome = has_files || this.#changed.size > 0 ? await this.#revertAll(cause) : '';
     throw new CommandFailure(
-      `cannot move the program from ${node.host} to a restarted node: ${cause}\n` +
-        paragraph(
-          `${node.host} was not changed. ${outcome} Fix the cause, and repeat this command.`,
-        ).trimEnd(),
+      `cannot move the program from ${node.host} to a restarted node: ${cause}\n${paragraph(outcome)}`.trimEnd(),
     );
   }
 
@@ -227,15 +229,31 @@ export class RollingRestart {
     const texts = await readTexts(node, [...unfinished, ...update.files]);
     const [edited] = editedFiles(update.files, texts);
     if (edited !== undefined) {
-      throw new CommandFailure(`${node.host}: ${edited} was edited meanwhile. Repeat this command`);
+      throw new CommandFailure(`${node.host}: ${edited} was edited meanwhile`);
     }
     const record = recordOf(update.files, unfinished, texts);
     await node.restart(update, record);
     const obstacle = await this.#awaitNode(node);
     if (obstacle !== undefined) throw await this.#failureOf(node, obstacle, record);
     await node.deleteRecord();
-    this.runtime.print(`${node.host}: ready\n`);
     if (record.length > 0) this.#changed.set(node, record);
+    await this.#awaitDependents(node);
+    this.runtime.print(`${node.host}: ready\n`);
+  }
+
+  /** A unit that stays down, such as a front end, must not be taken down on the other machines too. */
+  async #awaitDependents(node: ManagedNode): Promise<void> {
+    let missing: readonly string[] = [];
+    await this.#waitWhile(async () => {
+      const { starting, stopped } = await node.dependents();
+      missing = stopped.length > 0 ? stopped : starting;
+      return stopped.length === 0 && starting.length > 0 ? `${starting.join(', ')} must start.` : undefined;
+    });
+    if (missing.length === 0) return;
+    throw new CommandFailure(
+      `${node.host}: these units have stopped with the node, and do not run again: ${missing.join(', ')}. ` +
+        'See "systemctl status" for each. No further node was restarted',
+    );
   }
 
   /** Resolves to undefined once the node has stayed ready, and otherwise to the obstacle. */
@@ -262,10 +280,7 @@ export class RollingRestart {
     const log = (await node.log()).split('\n').map((line) => paragraph(line, '  '));
     const outcome = [
       ...(record.length === 0 ? [] : [await this.#restore(node, record)]),
-      'No further node was restarted. Fix the cause, and repeat this command.',
-      ...(this.#changed.size === 0
-        ? []
-        : [`These machines have the new configuration: ${hostsOf(this.#changed.keys())}.`]),
+      'No further node was restarted.',
     ];
     return new CommandFailure(
       `the node on ${node.host} has not become ready.\n${paragraph(obstacle, '- ')}` +

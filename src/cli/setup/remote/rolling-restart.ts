@@ -6,8 +6,10 @@ import { pathsFor } from '../../derive/files.js';
 import { paragraph } from '../../terminal/columns.js';
 import { print } from '../../terminal/print.js';
 import { ask, confirm } from '../execution.js';
+import type { Machines } from './machines.js';
 import { managedNode } from './node-update.js';
 import { isVoter, observe } from './observation.js';
+import { REPEAT } from './outcome.js';
 import {
   RollingRestart,
   withUnfinished,
@@ -16,7 +18,8 @@ import {
   type Updates,
 } from './restart-executor.js';
 import { movesProgram, redundancyOf, restartOrder, type ClusterState } from './rolling-plan.js';
-import { refuseIfAny, valuesIn, whyInvalid, type RemoteNode, type Values } from './survey.js';
+import { valuesIn, type RemoteNode, type Values } from './remote-node.js';
+import { refuseIfAny, whyInvalid } from './survey.js';
 import { REAL_RUNTIME } from './waiting.js';
 
 export interface RunOptions {
@@ -35,7 +38,13 @@ export interface Change {
   readonly summary: string;
   /** The nodes that need the change. */
   readonly updates: ReadonlyMap<RemoteNode, NodeUpdate>;
+  /** How to revert the change after an early end, in complete sentences. */
+  readonly way_back: string;
 }
+
+/** An application that is rolled back must read the newer version's snapshot. */
+const AFTER_CUTOVER =
+  ' If "paxosd members" shows a new version of the application as active, test the way back with "paxosd rehearse" first.';
 
 export async function confirmPlan(
   summary: string,
@@ -48,6 +57,7 @@ export async function confirmPlan(
 }
 
 export async function rollOut(
+  machines: Machines,
   nodes: readonly RemoteNode[],
   change: Change,
   options: RunOptions,
@@ -81,7 +91,16 @@ export async function rollOut(
     redundancy === 'none'
       ? 'This cluster cannot spare a node, so THE SERVICE IS UNAVAILABLE during each restart.'
       : 'Each node restarts only while the others can serve without it.';
-  await confirmPlan(`${change.summary} ${outage}`, stepsOf(await observe(nodes), updates), options);
+  const omitted = managed
+    .filter((node) => !updates.has(node))
+    .map(({ host }) => `${host}: nothing, because it already has this change`);
+  const steps = [...omitted, ...stepsOf(await observe(nodes), updates)];
+  await confirmPlan(`${change.summary} ${outage}`, steps, options);
+  const back = change.way_back + (hasApplication(nodes) ? AFTER_CUTOVER : '');
+  await machines.begin(
+    nodes.map(({ shell }) => shell),
+    { waysOut: () => ({ finish: REPEAT, back }) },
+  );
   const cluster = {
     nodes: managed,
     redundancy,
@@ -89,6 +108,10 @@ export async function rollOut(
     acceptsDifferences: () => acceptsDifferences(options),
   };
   await new RollingRestart(cluster, options.timeout_ms, REAL_RUNTIME).run(updates);
+}
+
+export function hasApplication(nodes: readonly RemoteNode[]): boolean {
+  return nodes.some(({ values }) => values.has('app'));
 }
 
 async function acceptsDifferences({ yes, stops_if_different }: RunOptions): Promise<boolean> {

@@ -1,15 +1,19 @@
 /** `paxosd setup NAME --set` and `--unset`: changes settings on every machine. */
+import { isDeepStrictEqual } from 'node:util';
 import type { Option } from 'commander';
+import { describeError } from '../../../common/errors.js';
 import { OptionError } from '../../../index.js';
 import { isOwnFlag } from '../../arguments/node-flags.js';
 import { parseValues } from '../../config/settings.js';
 import { pathsFor } from '../../derive/files.js';
+import { CommandFailure } from '../../terminal/failure.js';
 import { print } from '../../terminal/print.js';
 import { editSettings, type Edits } from './config-edit.js';
 import type { Machines } from './machines.js';
 import type { NodeUpdate } from './restart-executor.js';
 import { rollOut, type RunOptions } from './rolling-restart.js';
-import { refuseIfAny, survey, type RemoteNode, type Values } from './survey.js';
+import type { RemoteNode, Values } from './remote-node.js';
+import { refuseIfAny, survey } from './survey.js';
 import type { FileChange } from './update-record.js';
 
 /** Settings that a restart alone would not change safely, each with the remedy. */
@@ -18,6 +22,8 @@ const FIXED_SETTINGS: Readonly<Record<string, string>> = {
   key: 'the nodes would reject each other. See "paxosd key rotate"',
   keep: 'the files must move too. See "Moving the directory" in docs/reference/programs.md',
 };
+
+const COMMAND_SETTINGS = ['run', 'app', 'pre-start', 'health-command', 'call', 'call-once', 'backup-ping'];
 
 /** Validates the flags. `assignments` are `NAME=VALUE`, and a repeated name makes a list. */
 export function parseEdits(
@@ -73,9 +79,31 @@ export function patternObstacles(values: Values, edits: Edits): string[] {
 }
 
 /** Returns the node's configuration with the edits, unless it already has them. */
-export async function editedConfig({ name, config }: RemoteNode, edits: Edits): Promise<FileChange[]> {
-  const text = await editSettings(config, edits);
-  return text === config ? [] : [{ path: pathsFor(name).config, before: config, after: text, mode: 0o640 }];
+export async function editedConfig({ name, shell, config }: RemoteNode, edits: Edits): Promise<FileChange[]> {
+  const path = pathsFor(name).config;
+  const text = await editSettings(config, edits).catch((error: unknown) => {
+    throw new CommandFailure(
+      `${shell.host}: cannot edit ${path}: ${describeError(error)}. Nothing was changed. Edit the file by hand`,
+    );
+  });
+  return text === config ? [] : [{ path, before: config, after: text, mode: 0o640 }];
+}
+
+/**
+ * Returns the flags that revert `edits` on machines with these `values`. After an interruption, some already have the
+ * change, so the others supply the earlier values. Returns undefined if those differ. Pure.
+ */
+export function reversalFlags(values: readonly Values[], edits: Edits): string[] | undefined {
+  const flags: string[] = [];
+  for (const [name, wanted] of edits) {
+    const present = values.map((one) => one.get(name) ?? []);
+    const [earlier, ...others] = present.filter((one) => !isDeepStrictEqual(one, wanted));
+    if (earlier === undefined) continue;
+    if (others.some((other) => !isDeepStrictEqual(other, earlier))) return undefined;
+    if (earlier.length === 0) flags.push('--unset', name);
+    else flags.push(...earlier.flatMap((value) => ['--set', `${name}=${value}`]));
+  }
+  return flags.length === 0 ? undefined : flags;
 }
 
 export async function changeSettings(machines: Machines, edits: Edits, options: RunOptions): Promise<void> {
@@ -90,6 +118,16 @@ export async function changeSettings(machines: Machines, edits: Edits, options: 
   const sentences = [...edits].map(([name, values]) =>
     values.length === 0 ? `Remove ${name}.` : `Set ${name} to ${values.join(', ')}.`,
   );
-  await rollOut(nodes, { operation, summary: sentences.join(' '), updates }, options);
+  const flags = reversalFlags(
+    nodes.map(({ values }) => values),
+    edits,
+  );
+  // An earlier command line may have secret arguments, and a list of its words is not a value of --set.
+  const has_command = [...edits.keys()].some((name) => COMMAND_SETTINGS.includes(name));
+  const way_back =
+    flags === undefined || has_command
+      ? 'Set the earlier values again, with --set and --unset.'
+      : `Run ${machines.setupCommand(...flags)}.`;
+  await rollOut(machines, nodes, { operation, summary: sentences.join(' '), updates, way_back }, options);
   print(`All nodes of ${machines.name} have these settings.\n`);
 }

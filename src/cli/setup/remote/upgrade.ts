@@ -8,7 +8,8 @@ import type { Machines } from './machines.js';
 import type { NodeUpdate } from './restart-executor.js';
 import { rollOut, type RunOptions } from './rolling-restart.js';
 import { errorIn, type MachineShell } from './shell.js';
-import { refuseIfAny, survey, type RemoteNode } from './survey.js';
+import type { RemoteNode } from './remote-node.js';
+import { refuseIfAny, survey } from './survey.js';
 
 /** packaging/prerm.sh lets the package be replaced below a process with this name. */
 const PROCESS_NAME = 'paxosd-upgrade';
@@ -65,7 +66,10 @@ export async function upgrade(machines: Machines, file: string, options: RunOpti
   const operation = `upgrade ${machines.name}`;
   refuseIfAny(operation, obstacles);
   const summary = `Install paxosd ${version}. Read its upgrade notes first, because a failed upgrade is not reverted.`;
-  await rollOut(nodes, { operation, summary, updates }, options);
+  const way_back =
+    'The two releases can run together meanwhile. Before you install the earlier package, read "Downgrading" in ' +
+    'docs/appendix/upgrade-notes.md.';
+  await rollOut(machines, nodes, { operation, summary, updates, way_back }, options);
   print(`All nodes of ${machines.name} run paxosd ${version}.\n`);
 }
 

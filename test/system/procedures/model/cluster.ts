@@ -2,6 +2,7 @@
  * A model of the machines, on which the real `RollingRestart` runs in virtual time. It has their files, their nodes'
  * start-up, failover and switchover, and no log: a step that would interrupt the service is a `Violation`.
  */
+import type { DependentStates } from '../../../../src/cli/setup/remote/dependents.js';
 import {
   RollingRestart,
   withUnfinished,
@@ -98,6 +99,10 @@ export class Machine implements ManagedNode {
     await this.cluster.request(this, 'health');
     const failure = this.loaded === undefined ? 'The node has exited.' : undefined;
     return { obstacle: this.is_ready ? undefined : 'The node is not ready.', failure };
+  }
+
+  dependents(): Promise<DependentStates> {
+    return Promise.resolve({ starting: [], stopped: [] });
   }
 
   async moveProgram(): Promise<string | undefined> {
