@@ -7,7 +7,7 @@ import { isLeaderBlocked } from './verdict.js';
 
 /** A node of an earlier release omits `kept` or `backup_state`. */
 type OverviewInputs = Pick<ClusterView, 'voters' | 'may_fail' | 'members' | 'troubles' | 'plots'> &
-  Partial<Pick<ClusterView, 'kept' | 'backup_state'>>;
+  Partial<Pick<ClusterView, 'kept' | 'backup_state' | 'name'>>;
 
 interface Assessment {
   readonly severity: 'good' | 'fair' | 'bad' | 'neutral';
@@ -121,13 +121,16 @@ const PLACEMENTS: Readonly<Record<BackupPlacement, string>> = {
   'same-machine': 'On the same machine as the data',
 };
 
-function assessBackup({ backup_state: backup }: OverviewInputs): Assessment {
+function assessBackup({ backup_state: backup, name }: OverviewInputs): Assessment {
   if (!backup) {
+    const remedy =
+      name === undefined
+        ? 'Add --backup-to, or run "paxosd backup DIR" for a local cluster.'
+        : `Run "paxosd setup ${name} --backup-to s3://BUCKET/PREFIX".`;
     return {
       severity: 'fair',
       answer: 'None configured',
-      detail:
-        'Replicas cannot undo a deletion. Add --backup-to, or run "paxosd backup DIR" for a local cluster.',
+      detail: `Replicas cannot undo a deletion. ${remedy}`,
     };
   }
   const { url, lag_ms, is_restorable, is_healthy, verified_ms_ago, placement } = backup;

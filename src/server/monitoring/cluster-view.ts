@@ -11,6 +11,8 @@ import type { Plots, SelfReport } from './self-report.js';
 export interface ClusterView {
   /** The ID of the reporting member. */
   readonly asked: number;
+  /** The cluster's name for `paxosd setup`, if that member runs as `paxosd@NAME`. Releases up to 1.0.0 omit it. */
+  readonly name?: string | undefined;
   /** Null if no leader is known. */
   readonly leader: number | null;
   /**

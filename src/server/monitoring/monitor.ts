@@ -20,6 +20,7 @@ import { metricsOf } from './metrics.js';
 import { isDiskFull } from './problems.js';
 import { BacklogWatch, sampleBacklog } from './backlog-watch.js';
 import { Stopwatch } from './stopwatch.js';
+import { UnitWatch } from './unit-watch.js';
 import { StatusCollector } from './status-collector.js';
 import type { Condition } from '../../cluster/conditions/condition.js';
 import { atEveryTick } from '../../common/ticks.js';
@@ -60,6 +61,7 @@ export class Monitor {
   readonly #options: MonitorOptions;
   readonly #history = new History();
   readonly #backlog_watch = new BacklogWatch();
+  readonly #unit_watch = new UnitWatch();
   readonly #event_log: EventLog;
   readonly #collector: StatusCollector;
   #stopTicks: (() => void) | undefined;
@@ -89,6 +91,7 @@ export class Monitor {
   start(): void {
     this.#event_log.note({ kind: 'started' });
     void this.#measureDisk();
+    void this.#unit_watch.start();
     this.#stopTicks = atEveryTick(TICK_MS, () => this.#tick());
   }
 
@@ -176,6 +179,8 @@ export class Monitor {
       save_failure,
       backlog: this.#backlog_watch.backlog,
       is_open: security?.is_open ?? false,
+      unit: this.#unit_watch.unit,
+      ...(this.#unit_watch.is_disabled && { is_unit_disabled: true }),
       kept: kept ?? null,
       alarms: alarms ?? NO_ALARMS,
       calls: calls?.open ?? [],
@@ -209,6 +214,7 @@ export class Monitor {
       slow_ms: config.leader_timeout_ms * SLOW_FLUSH_SHARE,
     });
     void this.#measureDisk();
+    void this.#unit_watch.check();
   }
 
   async #measureDisk(): Promise<void> {

@@ -5,6 +5,7 @@
  * `CHECKS` has one check per code. A check only reads its inputs, and must tolerate missing reports, because
  * members may be unreachable. Problems are only displayed: no decision of a node depends on them.
  */
+import { readAddress } from '../../core/types/address.js';
 import { durationText } from '../../core/types/duration.js';
 import {
   CAUGHT_UP_ENTRIES,
@@ -19,7 +20,7 @@ import { callProblems } from '../../app/calls/format.js';
 import { isSnapshotFault, SNAPSHOT_FAULTS, snapshotRemedy } from '../../app/runtime/snapshot-check.js';
 import { list as listed } from '../../common/english-list.js';
 import { quorumSize } from '../../core/types/quorum.js';
-import type { DiskSpace, SelfReport } from './self-report.js';
+import { clusterNameOf, type DiskSpace, type SelfReport } from './self-report.js';
 import type { Problem } from './problem.js';
 import { disksOf } from './format-events.js';
 import { SLOW_FLUSH_SHARE } from './event-log.js';
@@ -73,6 +74,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
   'proxy-bypassed': ({ reports }) => bypassedProxy(reports),
   'member-absent': forEachMember(absence),
   'no-failover': ({ list }) => withoutEligibleReplica(list),
+  'unit-disabled': ({ reports }) => disabledUnits([...reports.values()]),
   'health-check-failed': ({ list }) => failingCheck(list),
   'failovers-recurring': ({ failovers = [] }) => recurringFailovers(failovers, Date.now()),
   'service-slow': ({ list }) => slowService(list),
@@ -181,6 +183,21 @@ function withoutEligibleReplica(list: MemberList): Problem[] {
   return [{ text: 'Too few nodes are eligible as primary, so one failure could stop the service.', advice }];
 }
 
+function disabledUnits(reports: readonly SelfReport[]): Problem[] {
+  const disabled = reports.filter(({ unit, is_unit_disabled }) => unit !== undefined && is_unit_disabled);
+  if (disabled.length === 0) return [];
+  const members = disabled.map(({ member }) => member).toSorted((a, b) => a - b);
+  const subject = members.length === 1 ? `Node ${members[0]}` : `Nodes ${listed(members)}`;
+  const units = [...new Set(disabled.map(({ unit }) => unit))];
+  return [
+    {
+      text: `${subject} would not start after a reboot, because ${units.join(' or ')} is disabled.`,
+      advice: 'If you are removing paxosd, finish that. Otherwise enable the unit on each of those machines:',
+      command: `systemctl enable ${units[0]}`,
+    },
+  ];
+}
+
 function failingCheck({ members }: MemberList): Problem[] {
   const advice =
     'Its log has the cause (keep-check-failed). The program is restarted if the failures continue.';
@@ -268,7 +285,7 @@ function absence(member: MemberStatus, inputs: ProblemInputs, command: CommandLi
       {
         text: `The votes of node ${id} are ignored: ${refusal}.`,
         advice: 'Restore the correct disk or key file, or replace the node at the same address:',
-        command: command(`replace ${id} ${address}`),
+        command: replacementBySetup(member, inputs) ?? command(`replace ${id} ${address}`),
       },
     ];
   }
@@ -277,14 +294,26 @@ function absence(member: MemberStatus, inputs: ProblemInputs, command: CommandLi
   // An excluded member is running, so it needs neither a restart nor a replacement.
   if (list.slow_members?.includes(id) === true || wrongSourceOf(id, inputs) !== undefined) return [];
   if (list.broken_links?.some((link) => link.member === id || link.peer === id) === true) return [];
+  const setup = replacementBySetup(member, inputs);
+  const for_other_machine = setup === undefined ? 'change the first address' : 'add =NEW_HOST';
   return [
     {
       text: `Node ${id} at ${address} ${presence === 'silent' ? 'is unreachable' : 'has never responded'}.`,
-      advice:
-        'Restart it. If its disk is lost, replace the node; for another machine, change the first address:',
-      command: command(`replace ${id} ${address}`),
+      advice: `Restart it. If its disk is lost, replace the node; for another machine, ${for_other_machine}:`,
+      command: setup ?? command(`replace ${id} ${address}`),
     },
   ];
+}
+
+/** `paxosd setup` needs systemd and one machine for each member, and replaces no witness. */
+function replacementBySetup(
+  { address, witness }: MemberStatus,
+  { list, reports }: ProblemInputs,
+): string | undefined {
+  const name = clusterNameOf(reports.get(list.self));
+  const hosts = new Set(list.members.map((member) => readAddress(member.address)?.address));
+  if (name === undefined || witness === true || hosts.size < list.members.length) return undefined;
+  return `paxosd setup ${name} --replace ${readAddress(address)?.address}`;
 }
 
 function lag({ id, address, behind }: MemberStatus, { has_key }: ProblemInputs): Problem[] {

@@ -94,6 +94,14 @@ const suggestion = having(
   object<Suggestion>({ text, command: text }),
 );
 
+/** It becomes a part of commands too, so it has no character that a shell would interpret. */
+export const unitName: Reader<string | undefined> = (value) => /^paxosd(@\w[\w-]*)?$/.exec(text(value))?.[0];
+
+/** Returns the name by which `paxosd setup` knows the cluster of a node, if that runs as `paxosd@NAME`. */
+export function clusterNameOf(report: Pick<SelfReport, 'unit'> | undefined): string | undefined {
+  return report?.unit?.split('@')[1];
+}
+
 const settings: Reader<Readonly<Record<string, string>>> = (value) =>
   Object.fromEntries(
     Object.entries(fieldsOf(value)).flatMap(([flag, setting]) =>
@@ -129,6 +137,9 @@ const REPORT_FIELDS = {
   backlog: optional(object<Backlog>({ entries: number, queued: number })),
   /** Whether the node is reachable from other machines without a key and without `--insecure`. */
   is_open: falseByDefault,
+  /** The node's systemd unit, and whether that does not start at boot (`UnitWatch`); absent up to 1.0.0. */
+  unit: unitName,
+  is_unit_disabled: maybeTrue,
   /** The managed program; null if there is none. */
   kept: programStatus,
   alarms: object<AlarmsStatus>(ALARMS),

@@ -24,7 +24,7 @@ import type { Problem } from './problem.js';
 import { backupText, backupView, type BackupView } from '../backup/status.js';
 import { callsText } from '../../app/calls/format.js';
 import { formatEvents } from './format-events.js';
-import { readReport, type SelfReport } from './self-report.js';
+import { clusterNameOf, readReport, type SelfReport } from './self-report.js';
 import { Timeline } from './timeline.js';
 import { problemsOf } from './problems.js';
 import { notesOf } from './program/notes.js';
@@ -165,6 +165,7 @@ export class StatusCollector {
     const kept = keptView(reports, known, this.#options.has_key);
     return {
       asked: self,
+      name: clusterNameOf(reports.get(self)),
       leader,
       voters: voters.length,
       answering,
