@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import { readdir } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { noteOfRestore } from '../../backup/continuous/restore-point.js';
 import { requireEmptyTarget } from '../../backup/new-directory.js';
 import type { ProgressSink } from '../../backup/progress.js';
@@ -20,6 +20,8 @@ import { backupKeyOption } from '../arguments/backup-flags.js';
 import { addDirectoryFlags } from '../arguments/node-flags.js';
 import { addressOf, wholeNumber } from '../arguments/values.js';
 import { usesEnvironment } from '../config/environment.js';
+import { pathsFor } from '../derive/files.js';
+import { readProperties } from '../derive/unit.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { print } from '../terminal/print.js';
 import { commandLine, ownCommand } from '../terminal/shell.js';
@@ -289,12 +291,23 @@ async function make(
       `PAXOSD_DATA_DIR, and any data-dir in the file of PAXOSD_CONFIG, is ${dataDir}.\n`
     );
   }
+  const unit = await unitFor(flags);
+  if (unit !== undefined)
+    return `${created}Start it:\n  ${commandLine(['systemctl', 'enable', '--now', unit])}\n`;
   const legend = had_key && key === undefined ? `; ${UNKNOWN_KEY} is the cluster key file` : '';
   const others =
     config === undefined
       ? ' with the other flags of the old nodes, such as --app, or --run, --keep and --front'
       : '';
   return `${created}Start it${others}${legend}:\n  ${next}\n`;
+}
+
+/** Returns the unit that runs a node with these files. Only that gives it its user, directory and variables. */
+async function unitFor({ config = '', dataDir }: RebuildFlags): Promise<string | undefined> {
+  const name = basename(config, '.yaml');
+  if (config !== pathsFor(name).config || dataDir !== pathsFor(name).data) return undefined;
+  const unit = await readProperties(`paxosd@${name}.service`).catch(() => undefined);
+  return unit?.['LoadState'] === 'loaded' ? `paxosd@${name}` : undefined;
 }
 
 /** Describes the possible loss, and how to accept it. */
