@@ -17,11 +17,15 @@ const STAT = {
   flags: 6,
   user_ticks: 11,
   system_ticks: 12,
+  children_user_ticks: 13,
+  children_system_ticks: 14,
   threads: 17,
   started: 19,
   code: 23,
   stack: 25,
 } as const;
+
+const CPU_FIELDS = [STAT.user_ticks, STAT.system_ticks, STAT.children_user_ticks, STAT.children_system_ticks];
 
 /** The kernel sets this flag before it closes the files of a process. */
 const PF_EXITING = 0x4;
@@ -35,7 +39,7 @@ export interface ProcessInfo {
   readonly session: number;
   /** In clock ticks since boot. It distinguishes processes that had the same pid. */
   readonly started: number;
-  /** Its CPU time, in clock ticks of 10 ms. */
+  /** Its CPU time and that of the children that it has waited for, in clock ticks of 10 ms. */
   readonly cpu_ticks: number;
   /** Whether it is in an uninterruptible wait, which is usually one for the disk. */
   readonly is_blocked: boolean;
@@ -62,7 +66,7 @@ export function processInfo(pid: number): ProcessInfo | undefined {
     parent: Number(fields[STAT.parent]),
     session: Number(fields[STAT.session]),
     started: Number(fields[STAT.started]),
-    cpu_ticks: Number(fields[STAT.user_ticks]) + Number(fields[STAT.system_ticks]),
+    cpu_ticks: CPU_FIELDS.reduce((sum, field) => sum + Number(fields[field]), 0),
     is_blocked: state === 'D',
     is_stopped: state === 'T',
     is_exiting: (flags & PF_EXITING) !== 0,
