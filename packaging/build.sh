@@ -14,7 +14,7 @@ readonly NODE_MAJOR=26
 # Earlier releases of paxosd were packaged with this line, whose archives remain usable.
 readonly PREVIOUS_NODE_MAJOR=24
 # The first release of each line with the security fixes that SECURITY.md names.
-declare -rA FIXED_NODE=([26]=26.13.1 [24]=24.22.3)
+declare -rA FIXED_NODE=([26]=26.15.0 [24]=24.24.0)
 readonly CHECKSUMS=packaging/node-archives.txt
 readonly OUTPUT=${PACKAGE_DIR:-build}
 # Debian policy requires an email address. The project has none, so the builder of a package supplies it.
