@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { shortened } from '../../../src/cluster/program/node/replication-peers.js';
 import { memberId, type ClientId } from '../../../src/core/types/ids.js';
 import type { Member } from '../../../src/core/types/membership.js';
 import {
@@ -80,6 +81,13 @@ describe('a switchover', () => {
     });
   });
 
+  it("keeps the end of a long problem, which has the program's last output", () => {
+    const problem = shortened(`it exited after the output "${'a long prefix '.repeat(20)}no such file"`);
+    expect(problem)
+      .to.have.length(200)
+      .and.match(/^it exited .* no such file"$/);
+  });
+
   it('completes when the program stays up on the target, and fails on crashes or a timeout', () => {
     const poll = (...steps: readonly [now_ms: number, ...all: ReplicationMember[]][]): unknown[] => {
       const monitor = new SwitchoverMonitor({ wanted: 2, now_ms: 0 });
@@ -93,7 +101,7 @@ describe('a switchover', () => {
     const [, failed] = poll([100, there], [2_000, replica(2, { is_failing: true }), replica(3, { runs: 6 })]);
     expect(failed)
       .to.have.property('text')
-      .that.matches(/cannot run on member 2, so another member takes over/);
+      .that.matches(/cannot run on member 2: .* if it can run the program/);
     const [slow, late] = poll([MAX_SWITCHOVER_MS, replica(2)], [MAX_SWITCHOVER_MS + 1, replica(2)]);
     expect(slow, 'a slow start').to.equal(undefined);
     expect(late)

@@ -134,6 +134,13 @@ const NOT_STARTED = {
 /** A greeting must fit into one datagram. */
 const MAX_PROBLEM_LENGTH = 200;
 
+/** Omits the middle of a long problem, because it starts with the event and ends with the program's output. */
+export function shortened(problem: string): string {
+  if (problem.length <= MAX_PROBLEM_LENGTH) return problem;
+  const start = `${problem.slice(0, MAX_PROBLEM_LENGTH / 2)} ... `;
+  return start + problem.slice(start.length - MAX_PROBLEM_LENGTH);
+}
+
 export class ReplicationPeers {
   readonly #options: ReplicationPeersOptions;
   #last = '';
@@ -433,7 +440,7 @@ export class ReplicationPeers {
   publish(report: ReplicationReport): void {
     const own = {
       ...report,
-      problem: report.problem?.slice(0, MAX_PROBLEM_LENGTH),
+      problem: report.problem && shortened(report.problem),
       failovers: this.failovers.text,
     };
     const text = JSON.stringify(own);

@@ -116,7 +116,7 @@ export class SwitchoverMonitor {
     const target = members.find(({ node }) => node === this.#wanted);
     if (target?.is_failing === true) {
       return failed(
-        `the program cannot run on ${name}, so another member takes over: ${target.problem ?? 'see the log there'}`,
+        `the program cannot run on ${name}: ${target.problem ?? 'see the log there'}. Another member takes over if it can run the program`,
       );
     }
     if (target?.is_present !== true) {
