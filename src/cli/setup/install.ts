@@ -7,6 +7,7 @@ import { DEFAULT_START_TIMEOUT_MS } from '../../options/options.js';
 import type { StartFlags } from '../commands/start.js';
 import { connectable } from '../config/admin-config.js';
 import { pathsFor } from '../derive/files.js';
+import { readProperties, type Properties } from '../derive/unit.js';
 import { paragraph } from '../terminal/columns.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { print } from '../terminal/print.js';
@@ -90,8 +91,7 @@ export async function install(
   const undo = purpose === 'create' && original ? new Undo(installation, machine, original) : undefined;
   const view = await startMember(name, flags, steps, undo !== undefined, stage === undefined).catch(
     async (error: unknown) => {
-      const outcome =
-        (await undo?.run()) ?? 'Fix the cause, and repeat this command. It continues where it has stopped.';
+      const outcome = await (undo?.run() ?? describeRemains(name));
       throw new CommandFailure(
         `${error instanceof Error ? error.message : String(error)}\n${outcome.trimEnd()}`,
       );
@@ -105,7 +105,17 @@ export async function install(
   if (yes) warn(warning);
 }
 
-/** With `can_undo`, a signal rejects the promise, and later ones are ignored so that the undoing completes. */
+/** A joining machine, or one without an original service, keeps what the set-up has done. */
+async function describeRemains(name: string): Promise<string> {
+  const { ActiveState = 'unknown', UnitFileState = 'unknown' } = await readProperties(
+    `paxosd@${name}.service`,
+  ).catch((): Properties => ({}));
+  return paragraph(
+    `The state of paxosd@${name} is ${ActiveState} and ${UnitFileState}. Fix the cause, and repeat this command. It continues where it has stopped.`,
+  );
+}
+
+/** A signal rejects the promise between two steps. Later ones are ignored, so that an undoing completes. */
 async function startMember(
   name: string,
   flags: StartFlags,
@@ -118,10 +128,8 @@ async function startMember(
   const controller = new AbortController();
   const interrupt = (signal: string): void =>
     controller.abort(new CommandFailure(`the set-up was interrupted by ${signal}`));
-  if (can_undo) {
-    onStopSignals(interrupt, () => undefined);
-    process.on('SIGHUP', interrupt);
-  }
+  onStopSignals(interrupt, () => undefined);
+  if (can_undo) process.on('SIGHUP', interrupt);
   await execute(steps, controller.signal);
   const effect = can_undo ? 'restores the service, unless the program has started' : 'ends only the wait';
   if (has_user) {

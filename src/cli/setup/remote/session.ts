@@ -32,26 +32,30 @@ export async function withMachines(
   };
   onStopSignals(interrupt, () => impatience.abort());
   print(`Checking the machines of ${name}.\n`);
-  try {
-    await Promise.race([use(machines), rejectionAt(interruption.signal)]);
-  } catch (error) {
-    const failure = await withOutcome(error, machines, impatience.signal);
-    if (received !== undefined) await exitBy(received, failure, machines);
-    throw failure;
-  } finally {
-    await machines.logins.close();
-  }
+  const failure = await Promise.race([use(machines), rejectionAt(interruption.signal)]).then(
+    () => undefined,
+    (error: unknown) => withOutcome(error, machines, impatience.signal),
+  );
+  // The locks are free once the connections have ended. Before the first change, a signal does not wait for that.
+  const limit = machines.progress === undefined ? interruption : impatience;
+  await Promise.race([machines.logins.close(), rejectionAt(limit.signal)]).catch(() => undefined);
+  if (received !== undefined) await exitBy(received, failure, machines);
+  if (failure !== undefined) throw failure;
 }
 
 function rejectionAt(signal: AbortSignal): Promise<never> {
-  return new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason as Error)));
+  return new Promise((_, reject) => {
+    signal.throwIfAborted();
+    signal.addEventListener('abort', () => reject(signal.reason as Error));
+  });
 }
 
-async function withOutcome(error: unknown, machines: Machines, impatience: AbortSignal): Promise<unknown> {
+async function withOutcome(error: unknown, machines: Machines, impatience: AbortSignal): Promise<Error> {
   const { name, progress, interruption } = machines;
   const cause = error instanceof Error ? error.message : describeError(error);
   if (progress === undefined) {
-    return interruption.aborted ? new CommandFailure(`${cause}. Nothing was changed`) : error;
+    if (interruption.aborted) return new CommandFailure(`${cause}. Nothing was changed`);
+    return error instanceof Error ? error : new Error(cause);
   }
   const { operation, baselines } = progress;
   const outcomes = await observeOutcome(name, baselines, operation, rejectionAt(impatience));
@@ -59,9 +63,9 @@ async function withOutcome(error: unknown, machines: Machines, impatience: Abort
 }
 
 /** A shell ends its script or its loop only if the command has died of the signal. */
-async function exitBy(signal: string, failure: unknown, machines: Machines): Promise<void> {
+async function exitBy(signal: string, failure: Error | undefined, machines: Machines): Promise<void> {
   machines.logins.cancel();
-  standardError.write(`${describeFailure(failure)}\n`);
+  if (failure !== undefined) standardError.write(`${describeFailure(failure)}\n`);
   await Promise.allSettled([printed(), standardError.settled()]);
   process.removeAllListeners(signal);
   process.kill(process.pid, signal);
