@@ -65,7 +65,7 @@ type Check = (inputs: ProblemInputs, command: CommandLine) => readonly Problem[]
  * rule. A released code keeps its meaning.
  */
 const CHECKS: Readonly<Record<string, Check>> = {
-  'pair-unprotected': ({ list }) => pairProblem(list),
+  'pair-unprotected': pairProblem,
   'no-leader': ({ list }) => (list.pair?.state === 'waiting' ? [] : withoutLeader(list)),
   'quorum-disk-full': withoutSpace,
   'program-stopped': ({ list, reports }) => withoutProgram(list, reports),
@@ -124,9 +124,12 @@ function leaderReport({ list, reports }: ProblemInputs): SelfReport | undefined 
   return reports.get(list.leader ?? 0);
 }
 
-function pairProblem({ pair }: MemberList): Problem[] {
+function pairProblem(inputs: ProblemInputs): Problem[] {
+  const { pair, members } = inputs.list;
   if (pair === undefined || pair.state === 'protected') return [];
-  const { text, advice = '', command } = pair;
+  const { text, advice = '' } = pair;
+  const demoted = pair.state === 'alone' ? members.find((member) => member.demoted) : undefined;
+  const command = (demoted && replacementBySetup(demoted, inputs)) ?? pair.command;
   return [{ text, advice, ...(command !== undefined && { command }) }];
 }
 
