@@ -292,8 +292,9 @@ async function make(
     );
   }
   const unit = await unitFor(flags);
-  if (unit !== undefined)
+  if (unit !== undefined) {
     return `${created}Start it:\n  ${commandLine(['systemctl', 'enable', '--now', unit])}\n`;
+  }
   const legend = had_key && key === undefined ? `; ${UNKNOWN_KEY} is the cluster key file` : '';
   const others =
     config === undefined

@@ -87,8 +87,9 @@ describe("a node's unit", () => {
     const remedy = (unit: string | undefined, host?: () => string): string | undefined =>
       problemOf('member-absent', [{ unit }], host)?.command;
     expect(remedy('paxosd@notes')).to.equal('paxosd setup notes --replace db3');
-    for (const unit of [undefined, 'paxosd', 'paxosd@a; b'])
+    for (const unit of [undefined, 'paxosd', 'paxosd@a; b']) {
       expect(remedy(unit)).to.include('paxosd replace 3');
+    }
     expect(remedy('paxosd@notes', () => 'db')).to.include('paxosd replace 3');
   });
 });

@@ -5,7 +5,7 @@ import { expect } from 'chai';
 import { BUCKET, MINIO, S3_ENV } from '../../../support/minio.js';
 import { eventually, Program, PROJECT } from '../../../support/process.js';
 import { formClient, Notes } from './notes.js';
-import { buildPackages, prepare, WAIT, type Site, type System } from './systems.js';
+import { buildPackages, prepare, succeed, WAIT, type Site, type System } from './systems.js';
 
 export const CONFIG = '/etc/paxosd/notes.yaml';
 export const PACKAGE = '/mnt/cache/packages/*.deb';
@@ -26,6 +26,8 @@ echo 'admin ALL=NOPASSWD: ALL' > /etc/sudoers.d/admin; echo 127.0.1.1 $(hostname
 
 const STORE_ADDRESS = '10.0.0.9:9000';
 export const STORE = `'s3://${BUCKET}/notes?endpoint=http://${STORE_ADDRESS}'`;
+const TLS_STORE_ADDRESS = '10.0.0.9:9443';
+export const TLS_STORE = `'s3://${BUCKET}/notes?endpoint=https://${TLS_STORE_ADDRESS}'`;
 export const CREDENTIALS = Object.entries(S3_ENV)
   .map(([name, value]) => `${name}=${value}`)
   .join(' ');
@@ -44,10 +46,14 @@ export async function bootMachine(site: Site, number: number, deb = PACKAGE): Pr
   return system;
 }
 
-/** Starts an S3 server on the site's network. It ends with the site. */
-export async function startStore(site: Site, client: System): Promise<Program> {
-  const home = join(site.directory, 'minio');
+/** The certificate of `TLS_STORE`, as the systems see it. */
+export const STORE_CERTIFICATE = '/mnt/files/store.crt';
+
+/** Starts an S3 server on the site's network, for `STORE` or else for `TLS_STORE`. It ends with the site. */
+export async function startStore(site: Site, client: System, has_tls = false): Promise<Program> {
+  const home = join(site.directory, has_tls ? 'minio-tls' : 'minio');
   mkdirSync(join(home, 'data', BUCKET), { recursive: true });
+  if (has_tls) await createCertificate(site, join(home, '.minio/certs'));
   const env = {
     HOME: home,
     MINIO_ROOT_USER: S3_ENV.PAXOSD_S3_ACCESS_KEY_ID,
@@ -56,10 +62,21 @@ export async function startStore(site: Site, client: System): Promise<Program> {
     MINIO_BROWSER: 'off',
     MINIO_CALLHOME_ENABLE: 'off',
   };
-  const server = [MINIO!, 'server', '--quiet', '--address', STORE_ADDRESS, join(home, 'data')];
+  const address = has_tls ? TLS_STORE_ADDRESS : STORE_ADDRESS;
+  const server = [MINIO!, 'server', '--quiet', '--address', address, join(home, 'data')];
   const program = new Program('minio', [...site.within, ...server], { env });
-  await client.until(`curl --fail ${STORE_ADDRESS}/minio/health/cluster`);
+  const url = has_tls ? `--cacert ${STORE_CERTIFICATE} https://${address}` : address;
+  await client.until(`curl --fail ${url}/minio/health/cluster`);
   return program;
+}
+
+async function createCertificate(site: Site, directory: string): Promise<void> {
+  mkdirSync(directory, { recursive: true });
+  const request =
+    'req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=store -addext subjectAltName=IP:10.0.0.9';
+  const files = ['-keyout', `${directory}/private.key`, '-out', `${directory}/public.crt`];
+  await succeed(['openssl', ...request.split(' '), ...files]);
+  copyFileSync(`${directory}/public.crt`, `${site.files}/store.crt`);
 }
 
 /** Writes through all of `systems`, and reads through the first. */

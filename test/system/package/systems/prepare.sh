@@ -181,12 +181,20 @@ make_release_0_4_0() {
   find "$1" -mindepth 1 -maxdepth 1 ! -name '*.tgz' -exec rm -rf {} +
 }
 
-# The .deb of 0.8.0.
-make_release_0_8_0() {
+# make_deb DIRECTORY COMMIT: the .deb of an earlier release.
+make_deb() {
   mkdir "$1"
-  git archive 90f353b7 | tar --extract --directory "$1"
+  git archive "$2" | tar --extract --directory "$1"
   (cd "$1" && npm ci && PACKAGE_DIR=. npm run package)
   find "$1" -mindepth 1 -maxdepth 1 ! -name '*.deb' -exec rm -rf {} +
+}
+
+make_release_0_8_0() {
+  make_deb "$1" 90f353b7
+}
+
+make_release_1_0_0() {
+  make_deb "$1" fdf0bb83
 }
 
 for part in "$@"; do need "$part"; done
