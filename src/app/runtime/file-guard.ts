@@ -108,8 +108,9 @@ export class FileGuard {
     const is_trusted = files === 'trusted' && used_by === version;
     if (use === 'serving' && !is_trusted) this.#storeSoon({ files: 'trusted', used_by: version });
     const must_repeat = this.#has_failed && this.#pending_writes === 0;
-    if (use === 'standby' && (files !== 'foreign' || must_repeat))
+    if (use === 'standby' && (files !== 'foreign' || must_repeat)) {
       this.#storeSoon({ files: 'foreign', used_by });
+    }
   }
 
   #storeSoon(record: FileRecord): void {
