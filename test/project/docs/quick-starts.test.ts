@@ -16,6 +16,7 @@ const MANIFEST = JSON.parse(readText('package.json')) as {
 
 const EXAMPLES = [
   { page: 'README.md', heading: '## Quick start', tools: [], test: itUnless },
+  { page: 'README.md', heading: '## Writing an application', tools: ['python3', 'curl'], test: itUnless },
   { page: 'README.md', heading: '## A client with only nc', tools: ['nc', 'curl'], test: itUnless },
   {
     page: 'docs/guides/protocol.md',
