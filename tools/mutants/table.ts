@@ -506,6 +506,14 @@ export const PROTOCOL_MUTANTS = {
     'A close does not save the state before an entry that hangs.',
     ['app/upgrade/close', 'const is_endless =', '$& !$on &&'],
   ],
+  hang_needs_progress: [
+    'A close does not save before a hang if the application has buffered the responses before it.',
+    [
+      'app/runtime/child-application',
+      'done === undefined || busy !== undefined',
+      '($on && answered > done) || $&',
+    ],
+  ],
   successor_replays: [
     'With leader-only placement, a stopping leader hands over without saving.',
     ['app/upgrade/stop', "!is_everywhere && app.ability === 'can-save'", '!$on && $&'],

@@ -315,16 +315,21 @@ export class ChildApplication extends Application {
   }
 
   /**
-   * The entry at which the active version last crashed, or else the one that it executes next, if a restart
+   * The entry at which the active version last crashed, or else the first at which it may hang, if a restart
    * could save the state before it. That state must cover all responses, so the entry must have none.
    */
   get unsaved_obstacle(): { readonly entry: Entry; readonly has_crashed: boolean } | undefined {
     if (!this.#may_save_before_entry || this.#is_replaced) return undefined;
     const crashed_at = this.#process?.crashed_at;
+    const answered = this.options.sent_responses?.end ?? 0;
+    if (crashed_at !== undefined) {
+      return answered > crashed_at ? undefined : { entry: crashed_at, has_crashed: true };
+    }
     const { done, busy } = this.#process?.status ?? {};
-    const at = crashed_at ?? (busy === undefined ? done : undefined);
-    if (at === undefined || (this.options.sent_responses?.end ?? 0) > at) return undefined;
-    return { entry: at, has_crashed: crashed_at !== undefined };
+    if (done === undefined || busy !== undefined) return undefined;
+    // In a replay, the responses to the earlier entries may be in the buffer of an application that hangs.
+    const replay_end = Math.min(answered, this.#source?.committed() ?? 0);
+    return { entry: entry(Math.max(done, replay_end)), has_crashed: false };
   }
 
   get #may_save_before_entry(): boolean {

@@ -96,7 +96,7 @@ describe('simulated applications with their own database, or with slow requests'
   }
 
   for (const [placement, seed] of Object.entries({ 'on the leader': 1, 'on every node': 2 })) {
-    for (const at_ms of [5_000, 25_000]) {
+    for (const at_ms of [5_000, 14_000, 25_000]) {
       it(`a stop after ${at_ms} ms saves the state before an endless request, ${placement}`, () =>
         expectSuccess(stopDuringHang(seed, at_ms)));
     }
@@ -118,6 +118,7 @@ describe('simulated applications with their own database, or with slow requests'
     ['foreign_files_resume', generateDatabasePlan(2), '7 applied'],
     ['every_hang_steps_down', generateDatabasePlan(1), 'liveness'],
     ['close_never_rewinds', stopDuringHang(2, 5_000), 'outage'],
+    ['hang_needs_progress', stopDuringHang(1, 14_000), 'outage'],
     ['successor_replays', leaderStopsFirst(0), 'outage'],
   ] as const) {
     itWithMutants(`reveal the mutant ${mutant}`, async () => {

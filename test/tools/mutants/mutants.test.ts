@@ -236,6 +236,7 @@ const ELSEWHERE: Readonly<Partial<Record<Mutant, string>>> = {
   foreign_files_resume: 'test/system/simulator/databases.test.ts',
   every_hang_steps_down: 'test/system/simulator/databases.test.ts',
   close_never_rewinds: 'test/system/simulator/databases.test.ts',
+  hang_needs_progress: 'test/system/simulator/databases.test.ts',
   successor_replays: 'test/system/simulator/databases.test.ts',
   name_is_final_at_once: 'test/app/upgrade/first-version.test.ts',
   calls_in_doubt_omitted: 'test/app/time/timekeeper.test.ts',

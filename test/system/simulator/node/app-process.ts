@@ -367,8 +367,11 @@ export class AppProcess<State extends LoadFile = LoadFile> {
 
   /** Responds at once, unless this is a slow request. */
   #execute(sent: LogResponse): void {
-    const is_request = (sent.load ?? sent.save ?? sent.read) === undefined;
-    const duration_ms = is_request ? (this.host.durationOf?.(sent.entry) ?? 0) : 0;
+    const durationOf = ({ load, save, read, entry }: LogResponse): number =>
+      (load ?? save ?? read) === undefined ? (this.host.durationOf?.(entry) ?? 0) : 0;
+    // An SDK buffers the responses to a batch of entries, so an endless one withholds those before it.
+    const is_stuck = sent.load === undefined && this.#queue.some((next) => durationOf(next) === Infinity);
+    const duration_ms = is_stuck ? Infinity : durationOf(sent);
     if (duration_ms === 0) return this.#respond();
     const run = this.#run;
     this.#working = true;
