@@ -6,6 +6,7 @@ The error texts are responses, which are replicated state, and must not change.
 import json
 import sqlite3
 import sys
+from contextlib import closing
 from functools import partial
 from typing import Any, Iterable, List, NoReturn, Optional, Sequence, Tuple
 
@@ -77,7 +78,7 @@ class Connection(sqlite3.Connection):
         """Executes statements and returns, for each, its rows by column name or its number of changes."""
         self.reason, self.steps, self.size = None, 0, 0
         try:
-            return [self.find(self.execute(sql, args)) for sql, args in statements]
+            return [self.run(sql, args) for sql, args in statements]
         except sqlite3.Error as error:
             if self.reason is None and not is_statement_error(error):
                 raise
@@ -86,6 +87,11 @@ class Connection(sqlite3.Connection):
             raise Refused(str(error)) from None
         finally:
             self.steps = None
+
+    def run(self, sql: str, args: Sequence[Any]) -> Any:
+        # A statement whose rows were not all read would prevent the next commit.
+        with closing(self.cursor()) as cursor:
+            return self.find(cursor.execute(sql, args))
 
     def find(self, found: sqlite3.Cursor) -> Any:
         if found.description is None:

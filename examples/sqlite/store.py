@@ -94,6 +94,8 @@ def note(request: AppRequest, sign: str, answer: str) -> None:
 
 
 def read(value: str, request: AppRequest) -> str:
+    # With an outdated schema, SQLite reports an invalid statement as a change of the schema.
+    reader.execute("select 1 from paxosd_entries limit 1").fetchall()
     try:
         return execute(reader, value)
     except Refused as error:

@@ -57,6 +57,7 @@ describeUnless(lacks('Python 3.11', IS_NEW_PYTHON))('examples: the store on SQLi
         [["insert into t values (1, 'a', 1)"], ["insert or rollback into t values (1, 'b', 2)"]],
         'UNIQUE constraint failed',
       ],
+      ["insert into t (at) values ('a'), (char(55356)), ('b') returning at", 'Could not decode to UTF-8'],
       ['select 1; select 2', 'You can only execute one statement at a time'],
       ['selekt', 'syntax error'],
       [['select ?'], 'bindings'],
@@ -133,6 +134,7 @@ describeUnless(lacks('Python 3.11', IS_NEW_PYTHON))('examples: the store on SQLi
     const other = await start('other.db');
     expect(await other.load(join(directory(), 'saved'))).to.equal('');
     other.next = one.next;
+    expect(await other.read('select missing')).to.equal('error: no such column: missing');
     expect(await other.read('select rowid as id, n from t')).to.equal('[{"id": 3, "n": 3}]');
     expect(await other.read('delete from t')).to.equal('error: attempt to write a readonly database');
     const add = [['insert into t values (?)', 4], ['select rowid as id, n from t']];
