@@ -2,9 +2,10 @@ import { expect } from 'chai';
 import { hasPassed } from '../../../tools/conform/report.js';
 import { run } from '../../../tools/conform/run.js';
 import { appSuite } from '../../../tools/conform/apps/suite.js';
-import { describeLanguage } from '../../project/clients/languages.js';
+import { describeLanguage, PYTHON } from '../../project/clients/languages.js';
 import { EVERY, some } from '../../support/depth.js';
 import { PROJECT } from '../../support/project.js';
+import { useTempDirectory } from '../../support/temp-directory.js';
 import {
   CHECKED_LANGUAGES,
   expectDetected,
@@ -65,6 +66,30 @@ describe('paxosd conform app', () => {
     const command = [process.execPath, `${PROJECT}examples/lock/app.js`];
     const only = EVERY ? [] : ['own-values'];
     return expectPasses(appSuite({ command, values, timeout_ms: LONG_TIMEOUT_MS }), { only });
+  });
+
+  describeLanguage(PYTHON, () => {
+    const directory = useTempDirectory();
+
+    async function outcomesOf(source: string, only: readonly string[]): Promise<string[]> {
+      const python = ['env', '-C', directory(), `PYTHONPATH=${PROJECT}clients/python`, 'python3', '-B'];
+      const command = [...python, '-c', `from paxosd_client import run_app\n${source}`];
+      const suite = appSuite({ command, values: ['a', 'b'], timeout_ms: LONG_TIMEOUT_MS });
+      return (await run(suite, { only, jobs: 1 })).map(({ outcome }) => outcome);
+    }
+
+    it('repeats the request numbers after a snapshot', async () => {
+      const source = `
+def save(path): open(path, "w").close()
+run_app(lambda value, request: str(request.no), save=save, load=lambda path: None)`;
+      expect(await outcomesOf(source, ['snapshot-any-value'])).to.deep.equal(['kept']);
+    });
+
+    it('sends unusual values at entries that a database has not executed', async () => {
+      const source = `
+run_app(lambda value, request: "known" if request.entry <= 70000 else value.encode().hex()[:9], first=65000)`;
+      expect(await outcomesOf(source, ['any-value'])).to.deep.equal(['broken']);
+    });
   });
 
   for (const [mutant, check, reason] of BROKEN_FEATURES) {

@@ -61,7 +61,8 @@ export class AppRun {
   #channel: TestConnection | undefined;
   readonly #connected: Promise<void>;
   #onConnected!: () => void;
-  #no = 0;
+  /** The number of the last request. A run that loads a snapshot continues with those of the run that saved it. */
+  no = 0;
   /** The application's ClientApp, which declares its features. */
   features: ClientApp | undefined;
   /** The pending alarms and calls, keyed by value and by target and value. */
@@ -162,7 +163,7 @@ export class AppRun {
     { read = false, more, ...options }: DeliveryOptions,
   ): OutgoingMessage {
     const id = SESSION;
-    const no = ++this.#no;
+    const no = ++this.no;
     const noset = this.#isNoset(options);
     if (!noset) this.#expected.push({ entry, id, no, kind: read ? 'read' : 'entry' });
     return {

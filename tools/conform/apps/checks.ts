@@ -27,6 +27,15 @@ const ANY_VALUES = [
   'x'.repeat(60_000),
 ];
 
+/** More than any check uses, and than a database repeats at its start. */
+const UNUSED_ENTRIES = 100_000;
+
+/** The first entry that the application has not seen. A database retains those of the earlier checks. */
+function firstUnused(app: AppRun): number {
+  const requested = app.features?.entry ?? 0;
+  return requested === 0 ? 0 : requested + UNUSED_ENTRIES;
+}
+
 /** Sends the values one at a time, so that the transcript of a failure ends with its cause. */
 async function deliverEach(app: AppRun, values: readonly string[], first: number): Promise<string[]> {
   const responses: string[] = [];
@@ -106,11 +115,12 @@ const BASICS: readonly AppCheck[] = [
     run: async (harness) => {
       const app = await harness.start();
       const values = [...ANY_VALUES, ...unusualValues(harness.values)];
-      await deliverEach(app, values, 0);
-      await readEach(app, values, values.length);
+      const end = firstUnused(app) + values.length;
+      await deliverEach(app, values, firstUnused(app));
+      await readEach(app, values, end);
       // Such values also return in alarms and call results.
       for (const [i, action] of app.pendingActions.entries()) {
-        if (app.pendingActions.includes(action)) await app.deliverResult(values.length + i, action);
+        if (app.pendingActions.includes(action)) await app.deliverResult(end + i, action);
       }
     },
   },
@@ -307,6 +317,7 @@ const ABILITIES: readonly AppCheck[] = [
       await runThrough(first, values.slice(0, half));
       const file = harness.newFile();
       const acknowledged = await save(first, file, half);
+      const { no } = first;
       const expected = await first.deliver(rest, entries);
       await first.end();
       expectUnchanged(file, acknowledged);
@@ -316,10 +327,13 @@ const ABILITIES: readonly AppCheck[] = [
         acknowledged.length === 0 ? ' (the file is empty: close it before responding to `save`)' : '';
       const error = await second.state('load', file, half);
       if (error !== '') throw new Violation(`the application failed to load its state: ${error}${hint}`);
+      second.no = no;
       compare(rest, expected, await second.deliver(rest, entries), `after loading its snapshot${hint}`);
       await second.end();
 
-      const without_state = await (await harness.start()).deliver(rest, entries);
+      const third = await harness.start();
+      third.no = no;
+      const without_state = await third.deliver(rest, entries);
       if (without_state.every((response, i) => response === expected[i])) {
         throw new Inconclusive(
           'the responses are the same without the snapshot; pass requests with --value, so that later responses depend on the first half of them',
@@ -341,23 +355,23 @@ const ABILITIES: readonly AppCheck[] = [
         throw new Inconclusive('the application did not declare `saves` in ClientApp');
       }
       const values = unusualValues(harness.values);
-      await deliverEach(first, values, 0);
+      const end = firstUnused(first) + values.length;
+      await deliverEach(first, values, firstUnused(first));
       const file = harness.newFile();
-      await save(first, file, values.length);
+      await save(first, file, end);
+      const { no } = first;
       // In the same order, a repeated write could restore a lost value before a later request reveals the loss.
       const probes = [...values, ...harness.values].reverse();
       const probe = async (app: AppRun): Promise<string[][]> => {
-        const responses = [
-          await readEach(app, probes, values.length),
-          await deliverEach(app, probes, values.length),
-        ];
+        app.no = no;
+        const responses = [await readEach(app, probes, end), await deliverEach(app, probes, end)];
         await app.end();
         return responses;
       };
       const expected = await probe(first);
 
       const second = await harness.start();
-      const error = await second.state('load', file, values.length);
+      const error = await second.state('load', file, end);
       if (error !== '') throw new Violation(`the application failed to load its state: ${error}`);
       for (const [i, found] of (await probe(second)).entries()) {
         compare(probes, expected[i] ?? [], found, 'after loading its snapshot');
