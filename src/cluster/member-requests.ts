@@ -432,7 +432,10 @@ export function respond(
 ): void {
   const json = JSON.stringify(answer);
   // A node without a key has no roles.
-  const value = (requester.role ?? 'operate') === 'operate' ? json : withoutArguments(json);
+  const { role } = requester;
+  // Another member shows a report to its own clients, and cannot recognize this node's commands in it.
+  const has_arguments = role === undefined || (role === 'operate' && members !== REPORT);
+  const value = has_arguments ? json : withoutArguments(json);
   requester.send({ type: MessageType.ClientResponse, request, entry: asked, value, members });
 }
 

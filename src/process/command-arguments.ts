@@ -18,6 +18,11 @@ export function withoutArguments(json: string): string {
   return longest_first.reduce((text, [command, program]) => text.replaceAll(command, () => program), json);
 }
 
+/** Like `withoutArguments`, for a plain text. */
+export function textWithoutArguments(text: string): string {
+  return JSON.parse(withoutArguments(JSON.stringify(text))) as string;
+}
+
 function escaped(text: string): string {
   return JSON.stringify(text).slice(1, -1);
 }

@@ -20,17 +20,25 @@ describe('the arguments of a command', () => {
     });
   });
 
-  it('are in the report on the client port only for an operator, or without a key', () => {
+  /** Whether each role sees the arguments in the response to this request on the client port. */
+  function shownIn(members: string): boolean[] {
     const isShownTo = (role: Role | undefined): boolean => {
       let sent = '';
       const send = (message: object): boolean => {
         sent = JSON.stringify(message);
         return true;
       };
-      respond({ role, send }, { members: 'report' } as Parameters<typeof respond>[1], { problem: LONG });
+      respond({ role, send }, { members } as Parameters<typeof respond>[1], { problem: LONG });
       return sent.includes('password');
     };
-    const roles = [undefined, 'operate', 'read', 'write', 'app'] as const;
-    expect(roles.map(isShownTo)).to.deep.equal([true, true, false, false, false]);
+    return ([undefined, 'operate', 'read', 'write', 'app'] as const).map(isShownTo);
+  }
+
+  it('are in the member list only for an operator, or without a key', () => {
+    expect(shownIn('list')).to.deep.equal([true, true, false, false, false]);
+  });
+
+  it('are in the report that other members collect only without a key', () => {
+    expect(shownIn('report')).to.deep.equal([true, false, false, false, false]);
   });
 });

@@ -82,6 +82,7 @@ import type { PaceMonitor } from './pace-monitor.js';
 import { PEER_TRAITS, peerStatusOf, type PeerStatus } from './peer-status.js';
 import { phaseOf } from '../program/program-phase.js';
 import { hasFailure } from '../program/program-status.js';
+import { textWithoutArguments } from '../../process/command-arguments.js';
 import { probeLink } from '../../net/common/link-probe.js';
 
 /** Upper bound on the wait for a peer to record this incarnation. */
@@ -222,7 +223,8 @@ export class Peers {
       format: () => journal.format,
       notReadyReason: () => {
         const condition = blocking(options.conditions(), 'serve');
-        return condition?.brief ?? condition?.text ?? '';
+        const reason = condition?.brief ?? condition?.text ?? '';
+        return options.trust === undefined ? reason : textWithoutArguments(reason);
       },
       peerState: () => this.#ownState(),
       greet: (to, greeting) => socket.greet(to, greeting),
