@@ -326,6 +326,7 @@ func (app TimedApp) saveOrLoad(save, load string) (err error) {
 		return errors.New("the application has no save and load handlers")
 	}
 	if save == "" {
+		noteSnapshot(load)
 		return app.Load(load)
 	}
 	if err := app.Save(save); err != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"strings"
 	"sync/atomic"
 	"unicode/utf8"
 )
@@ -21,28 +22,42 @@ var errReplacedSurrogate = errors.New("encoding/json has replaced a lone surroga
 // Whether the state of this process may contain a lone surrogate.
 var hasHandledSurrogate atomic.Bool
 
+// Whether the state may contain replacedSurrogate as a client's text, which json.RawMessage saves unchanged.
+var hasHandledReplacement atomic.Bool
+
 // noteValue records that a handler receives the value.
 func noteValue(value string) {
+	if strings.Contains(value, replacedSurrogate) {
+		hasHandledReplacement.Store(true)
+	}
 	if !utf8.ValidString(value) {
 		hasHandledSurrogate.Store(true)
+	}
+}
+
+// noteSnapshot records that the application loads the snapshot.
+func noteSnapshot(path string) {
+	if hasReplacedSurrogate(path) {
+		hasHandledReplacement.Store(true)
 	}
 }
 
 // checkSnapshot rejects a JSON snapshot that has lost a lone surrogate, because it would replace the log
 // entries that still contain the value.
 func checkSnapshot(path string) error {
-	if !hasHandledSurrogate.Load() {
-		return nil
-	}
-	file, err := os.Open(path)
-	if err != nil {
-		return nil // the node reports a missing snapshot
-	}
-	defer file.Close()
-	if isJSON(file) && contains(file, []byte(replacedSurrogate)) {
+	if hasHandledSurrogate.Load() && !hasHandledReplacement.Load() && hasReplacedSurrogate(path) {
 		return errReplacedSurrogate
 	}
 	return nil
+}
+
+func hasReplacedSurrogate(path string) bool {
+	file, err := os.Open(path)
+	if err != nil {
+		return false // the node reports a missing snapshot
+	}
+	defer file.Close()
+	return isJSON(file) && contains(file, []byte(replacedSurrogate))
 }
 
 func isJSON(file io.ReaderAt) bool {

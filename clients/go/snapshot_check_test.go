@@ -16,6 +16,11 @@ func encodeGob(state any) ([]byte, error) {
 	return buffer.Bytes(), err
 }
 
+// encodeDocuments saves each value as it is, up to its lone surrogate.
+func encodeDocuments(state any) ([]byte, error) {
+	return []byte(strings.ToValidUTF8(strings.Join(state.([]string), ""), "")), nil
+}
+
 func TestASnapshotThatLosesALoneSurrogateFails(t *testing.T) {
 	const surrogate = "\xed\xa0\xbc"
 	cases := []struct {
@@ -27,9 +32,11 @@ func TestASnapshotThatLosesALoneSurrogateFails(t *testing.T) {
 		{"JSON", "tea" + surrogate, json.Marshal, false},
 		{"JSON, across two chunks", strings.Repeat("x", scanBytes-10) + surrogate, json.Marshal, false},
 		{"JSON with replacement characters", "\ufffd\ufffd\ufffd" + replacedSurrogate, json.Marshal, true},
+		{"a client's own JSON", `["` + replacedSurrogate + `"]` + surrogate, encodeDocuments, true},
 		{"gob", replacedSurrogate + surrogate, encodeGob, true},
 	}
 	for _, one := range cases {
+		hasHandledReplacement.Store(false)
 		var state []string
 		app := App{
 			Handle: func(value string, _ AppRequest) (string, error) {

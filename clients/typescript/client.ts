@@ -197,7 +197,8 @@ export class Client {
   async askAgain(asked: RequestInfo, options: RequestOptions = {}): Promise<Answer> {
     if (this.#closed) throw requestError('unknown', 'closed', 'the client was closed', asked);
     if (asked.entry !== undefined) return this.query(asked.entry, options);
-    if (!isText(asked.value)) throw notText(asked.value);
+    // A stored request may omit an empty value.
+    if (!isText((asked as Partial<RequestInfo>).value ?? '')) throw notText(asked.value);
     if (this.#session?.id !== asked.id) return this.#askInItsSession(asked, options);
     const known = this.#numbered.get(asked.no);
     if (known !== undefined) return this.#join(known, options);

@@ -11,6 +11,7 @@ readonly _PAXOSD_QUIET_MS=15000 _PAXOSD_POLL_MS=1000
 paxosd_watch() {
   # The callback can assign to these variables, so those that must survive it have the library's prefix.
   local _paxosd_watched _paxosd_callback=$2 _paxosd_seen=${3:-0} _paxosd_last='' _paxosd_has_result=0 until text code
+  local _paxosd_watch_status
   paxosd_quote "$1"
   _paxosd_watched=$REPLY
   paxosd_id=0 paxosd_no=0 paxosd_answer='' paxosd_code='' paxosd_text='' _paxosd_failures=() _paxosd_next=''
@@ -23,8 +24,9 @@ paxosd_watch() {
   until=$((REPLY + paxosd_timeout_ms))
   while _paxosd_now && ((_paxosd_has_result || REPLY < until)); do
     _paxosd_watch_next
-    _paxosd_watch_here
-    case $? in
+    _paxosd_watch_status=0
+    _paxosd_watch_here || _paxosd_watch_status=$?
+    case $_paxosd_watch_status in
       0)
         _paxosd_disconnect
         return 0

@@ -102,7 +102,8 @@ describe('the shell client in a host script', () => {
     it('resumes a watch immediately after a request in its callback', async () => {
       const node = await FakeNode.start();
       const program = run(
-        `changed() {
+        `set -e
+        changed() {
           echo "$paxosd_answer"
           [[ $paxosd_answer == old ]] || return 1
           value=other seen=99 last=new
