@@ -9,7 +9,7 @@ const QUOTED = String.raw`'([^']*)'?|"((?:\\[^]|[^"\\])*)"?`;
 
 /** A comment, or a name with the quoted parts and the rest of its value, or any other line. */
 const LINE = new RegExp(
-  String.raw`[#;].*|(?<name>[^\s=][^=\r\n]*)=(?<quoted>(?:[ \t]*(?:${QUOTED}))*)[ \t]*(?<rest>(?:\\[^]|[^\\\r\n])*)|\S.*`,
+  String.raw`[#;].*|(?<name>[^ \t\r\n=][^=\r\n]*)=(?<quoted>(?:[ \t]*(?:${QUOTED}))*)[ \t]*(?<rest>(?:\\[^]|[^\\\r\n])*)|[^ \t\r\n].*`,
   'g',
 );
 

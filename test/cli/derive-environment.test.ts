@@ -3,6 +3,7 @@ import { expect } from 'chai';
 import type { StartFlags } from '../../src/cli/commands/start.js';
 import { caveatsOf } from '../../src/cli/derive/caveats.js';
 import { classifyEnvironmentFiles } from '../../src/cli/derive/environment-files.js';
+import { privilegedPrefix } from '../../src/cli/derive/environment.js';
 import { factsOf } from '../../src/cli/derive/file-facts.js';
 import { serviceOf, type Service } from '../../src/cli/derive/service.js';
 import type { FileFacts } from '../../src/cli/derive/unit.js';
@@ -54,6 +55,8 @@ describe('the environment files of a service', () => {
     expect(classify(files, ['generate'])).to.eql({
       early: ['/etc/shop'],
       late: [`${KEEP}/.env`, '-/run/shop/env'],
+      replicated: [`${KEEP}/.env`],
+      doubtful: [],
       problem: undefined,
     });
     expect(classify(files).late).to.eql([`${KEEP}/.env`]);
@@ -88,6 +91,27 @@ describe('the environment files of a service', () => {
     expect(classify({ '/etc/shop': WRITABLE }, ['check', 'migrate']).problem).to.equal(undefined);
   });
 
+  it('need no decision merely because a command has the permission to write them', () => {
+    const defaults = { '/etc/shop': { ...WRITABLE, names: ['A'] } };
+    const overridden = { ...defaults, '-/etc/shop.d/*.env': { ...WRITABLE, names: ['A'] } };
+    expect(classify(overridden, ['mkdir'])).to.deep.include({
+      early: Object.keys(overridden),
+      doubtful: ['/etc/shop'],
+      problem: undefined,
+    });
+    const chain = { '/etc/first': { ...WRITABLE, names: ['A'] }, ...overridden };
+    expect(classify(chain, ['mkdir'])).to.deep.include({ late: [], problem: undefined });
+    expect(classify(defaults, ['test -f /etc/shop', 'mkdir']).problem).to.equal(undefined);
+  });
+
+  it('keep a privileged command from running on a replica that lacks a required one', () => {
+    const prefix = privilegedPrefix(serviceWith({ [`${KEEP}/.env`]: {}, [`-${KEEP}/local`]: {} }), KEEP);
+    expect(prefix).to.include(`--property=EnvironmentFile=${KEEP}/.env`);
+    expect(prefix.filter((word) => word.includes('Condition'))).to.eql([
+      `--property=ConditionPathExists=${KEEP}/.env`,
+    ]);
+  });
+
   it('stop the set-up until that decision, and never keep a new replica from starting', async () => {
     const service = serviceWith({ [path('data/*.env')]: {} });
     expect(await install(service).catch(String)).to.match(/--omit\s+EnvironmentFile/);
@@ -107,6 +131,20 @@ describe('the environment files of a service', () => {
     writeFileSync(path('c.env'), 'C=1\n');
     expect((await factsOf(`-${path('*.env')}`, {})).names).to.eql(['A', 'C']);
     expect(await factsOf('-/etc/absent/env', { User: 'nobody' })).to.include({ is_writable: false });
+  });
+
+  it('are compared on a joining machine if the replication ignores them', async () => {
+    const installation = await install(serviceWith({}));
+    const environmentFile = [path('data/local.env'), path('data/.env')];
+    for (const file of environmentFile) writeFileSync(file, 'A=1\n');
+    const flags: StartFlags = {
+      dataDir: path('node'),
+      keep: [`${path('data')}/`],
+      keepIgnore: ['local.env'],
+      environmentFile,
+    };
+    const { digests = {} } = await previewInstallation(installation, flags);
+    expect(Object.keys(digests)).to.eql([path('data/local.env')]);
   });
 
   it('are compared on a joining machine, like the files that the command names', async () => {

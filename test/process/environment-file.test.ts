@@ -18,6 +18,7 @@ describe('an environment file', () => {
       ['A="one\\\ntwo" \'three\' four', 'onetwothreefour'],
       ['A=one\\\ntwo\\  ', 'onetwo '],
       ['A=1\nA=', ''],
+      ['\ufeffB=1\nA=2', '2'],
       ['# B=1\n;C=2\nexport D=3\n4E=5\nno assignment\nA==', '='],
     ] as const) {
       expect(parseEnvironmentFile(text), text).to.eql({ A: value });

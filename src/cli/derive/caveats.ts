@@ -4,6 +4,7 @@ import { formatAddress } from '../../index.js';
 import { isWithin } from '../../keep/fs/paths.js';
 import { whyUnsupported } from '../../keep/program/paths/keep-paths.js';
 import { namedDirectories, writablePaths } from './data-directory.js';
+import { classifyEnvironmentFiles } from './environment-files.js';
 import { pathsFor } from './files.js';
 import { exposedAddresses } from './ports.js';
 import { preparationOf, reloadCommands } from './preparation.js';
@@ -44,8 +45,26 @@ export function caveatsOf(service: Service, keep: string | undefined): string[] 
     SUPERVISION,
     ...launchCaveats(service),
     ...unitCaveats(service),
+    ...environmentCaveats(service, keep),
     ...specifierCaveats(service),
   ];
+}
+
+function environmentCaveats(service: Service, keep: string | undefined): string[] {
+  const { replicated, doubtful } = classifyEnvironmentFiles(service, keep);
+  const caveats = doubtful.map(
+    (path) =>
+      `${path} is read only when the node starts. If ExecStartPre writes it, the program gets the old variables.`,
+  );
+  if (preparationOf(service).before_node.length === 0) return caveats;
+  for (const file of replicated) {
+    const effect = file.startsWith('-') ? 'run without its variables' : 'are skipped';
+    caveats.push(
+      `A new machine lacks ${file.replace(/^-/, '')}, so the privileged ExecStartPre commands ${effect} there. ` +
+        'Check that this is harmless, and restart its node once it has joined.',
+    );
+  }
+  return caveats;
 }
 
 function fileCaveats(service: Service, keep: string | undefined): string[] {

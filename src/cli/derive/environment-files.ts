@@ -23,6 +23,10 @@ export interface EnvironmentFiles {
   readonly early: readonly string[];
   /** Those that the node reads. */
   readonly late: readonly string[];
+  /** The late ones that a new replica lacks until it has received them. */
+  readonly replicated: readonly string[];
+  /** The early ones that `pre-start` has the permission to write. */
+  readonly doubtful: readonly string[];
   /** Why the program may get other variables than before, and the remedy. */
   readonly problem: string | undefined;
 }
@@ -44,14 +48,32 @@ export function isVolatile(path: string): boolean {
 export function classifyEnvironmentFiles(service: Service, keep: string | undefined): EnvironmentFiles {
   // The environment of a process already includes the unit's files.
   const settings = environmentFilesOf(usesUnitVariables(service) ? service.unit : undefined);
-  const sources = settings.map((setting) => sourceOf(setting, service, keep));
+  const found = settings.map((setting) => sourceOf(setting, service, keep));
+  const sources = withoutNeedlessProblems(found, service);
   const late = sources.filter((source) => isChanging(source) && !hasWildcard(source.path));
   const problems = sources.map((source) => problemOf(source, sources, service));
   return {
     early: sources.filter((source) => !late.includes(source)).map((source) => earlySetting(source, keep)),
     late: late.map(({ setting }) => setting),
+    replicated: late.filter(({ is_replicated }) => is_replicated).map(({ setting }) => setting),
+    doubtful: found.filter((source) => !sources.includes(source)).map(({ path }) => path),
     problem: problems.find((problem) => problem !== undefined),
   };
+}
+
+/**
+ * A permission is weak evidence that a command writes a file, because root may write any. Such a file stays with
+ * systemd if reading it late would change a variable. That can give an earlier file the same problem.
+ */
+function withoutNeedlessProblems(found: readonly Source[], service: Service): Source[] {
+  const sources = [...found];
+  for (const [i, source] of [...found.entries()].reverse()) {
+    const is_certain = source.is_replicated || isVolatile(source.path);
+    if (!is_certain && problemOf(source, sources, service) !== undefined) {
+      sources[i] = { ...source, is_generated: false };
+    }
+  }
+  return sources;
 }
 
 function sourceOf(setting: string, service: Service, keep: string | undefined): Source {
@@ -110,6 +132,7 @@ function problemOf(source: Source, all: readonly Source[], service: Service): st
 
 function isWrittenMidway({ path, is_generated }: Source, commands: readonly UnitCommand[]): boolean {
   const first = commands.findIndex(({ words }) => words.some((word) => word.includes(path)));
-  if (!is_generated || commands.length < 2) return false;
-  return first === -1 ? isVolatile(path) : first < commands.length - 1;
+  // A command that names a persistent file is more likely to check it.
+  if (!is_generated || !isVolatile(path) || commands.length < 2) return false;
+  return first < commands.length - 1;
 }

@@ -117,19 +117,21 @@ export function evaluationCommands(service: Service, keep: string | undefined): 
  * They refer to variables of the node's unit, in systemd's syntax.
  */
 export function privilegedPrefix(service: Service, keep: string | undefined): string[] {
-  const { early, late } = classifyEnvironmentFiles(service, keep);
-  // Such a command also runs on a new replica, which lacks the late files.
-  const files = [...early, ...late.map((file) => file.replace(/^-?/, '-'))];
+  const { early, late, replicated } = classifyEnvironmentFiles(service, keep);
+  const files = [...early, ...late];
   if (variableSettings(service, files).length === 0) return [];
   const directories = DIRECTORY_KINDS.filter((kind) => Boolean(service.unit?.properties[`${kind}Directory`]));
   const inherited = [
     ...(userSetting(service) === '' ? [] : OF_USER),
     ...directories.map((kind) => `${kind.toUpperCase()}_DIRECTORY`),
   ];
+  // A new replica lacks these files. With an empty variable, a command such as `chown -R app ${DATA}/` is harmful.
+  const conditions = replicated
+    .filter((file) => !file.startsWith('-'))
+    .map((file) => `ConditionPathExists=${file}`);
+  const settings = [`UMask=${service.launch.umask}`, ...conditions];
   return [
-    ...transientUnit(service, files, [`UMask=${service.launch.umask}`]).map((word) =>
-      word.replaceAll('$', '$$$$'),
-    ),
+    ...transientUnit(service, files, settings).map((word) => word.replaceAll('$', '$$$$')),
     '--same-dir',
     ...inherited.map((name) => `--setenv=${name}=\${${name}}`),
   ];

@@ -5,11 +5,12 @@
  * the cluster key and unit files that root executes: it is as secret and as trusted as the machine's /etc.
  */
 import { readdirSync, statSync } from 'node:fs';
-import { basename, dirname, resolve } from 'node:path';
+import { basename, dirname, relative, resolve } from 'node:path';
 import { pathExists, readWholeText } from '../../common/file-io.js';
 import { isAccessible } from '../../common/path-errors.js';
 import { OptionError, VERSION } from '../../index.js';
-import { isWithin } from '../../keep/fs/paths.js';
+import { IgnoreRules } from '../../keep/fs/ignore.js';
+import { isWithin, toBytePath } from '../../keep/fs/paths.js';
 import { classifyKeepPaths, isDirectory } from '../../keep/program/paths/keep-paths.js';
 import { tryResolveLinks } from '../../keep/sqlite/paths.js';
 import { splitWords } from '../../process/shell-words.js';
@@ -107,17 +108,27 @@ async function programFiles(
     !carried.includes(path) &&
     !isVolatile(path) &&
     (keep === undefined || !(isWithin(path, keep) || isWithin(tryResolveLinks(path), keep)));
+  const isIgnored = (path: string): boolean =>
+    keep !== undefined && isWithin(path, keep) && isIgnoredFile(relative(keep, path), flags.keepIgnore ?? []);
   const matching = async (settings: readonly string[]): Promise<string[]> =>
     (await Promise.all(settings.map(filesMatching))).flat();
   const settings = [...environment_files, ...(flags.environmentFile ?? [])];
   const mandatory = await matching(settings.filter((setting) => !setting.startsWith('-')));
-  const compared = [...commandFiles(flags, working_directory), ...(await matching(settings))];
+  const environment = await matching(settings);
+  const compared = [...commandFiles(flags, working_directory), ...environment];
   return {
     required_files: [...new Set([...requiredFiles(flags, working_directory), ...mandatory])].filter(
       isInstalled,
     ),
-    digests: await digestsOf(compared.filter(isInstalled)),
+    digests: await digestsOf([...compared.filter(isInstalled), ...environment.filter(isIgnored)]),
   };
+}
+
+/** Whether a file in the replicated directory stays on its machine. `path` is relative to that directory. */
+function isIgnoredFile(path: string, patterns: readonly string[]): boolean {
+  const rules = new IgnoreRules(patterns);
+  const names = toBytePath(path).split('/');
+  return names.some((_, i) => rules.matches(names.slice(0, i + 1).join('/'), () => i < names.length - 1));
 }
 
 /** Returns the files from which the override evaluates the program's variables, as a unit names them. */

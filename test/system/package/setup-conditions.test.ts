@@ -169,7 +169,7 @@ describeSystems('a program after paxosd setup', () => {
 const CHANGING_FILES: Readonly<Record<string, string>> = {
   'an optional file in its data': `User=probe\nEnvironment=SPACED=default\nEnvironmentFile=-${DATA}/.env`,
   'a required file in its data, and a privileged command': `User=probe\nEnvironmentFile=${DATA}/.env
-    ExecStartPre=+/bin/true`,
+    ExecStartPre=+/bin/test -n \${SPACED}`,
   'a file that its own command generates': `User=probe\nRuntimeDirectory=probe\nEnvironmentFile=-/run/probe/env
     ExecStartPre=/bin/cp ${DATA}/.env /run/probe/env`,
   'a file in /etc that its command generates as root': `EnvironmentFile=-/etc/probe-generated
