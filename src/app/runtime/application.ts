@@ -437,6 +437,11 @@ export abstract class Application {
   abstract differ(difference: Difference): void;
   abstract scanFiles(): Promise<boolean>;
   abstract beforeFinalSnapshot(): void;
-  abstract save(entry: Entry, file: string, has_writes?: boolean): Promise<readonly PendingAction[]>;
+  abstract save(
+    entry: Entry,
+    file: string,
+    has_writes?: boolean,
+    discards_empty?: boolean,
+  ): Promise<readonly PendingAction[]>;
   abstract onSaved(saved: SavedFile): void;
 }

@@ -569,14 +569,20 @@ export class ChildApplication extends Application {
    * `stopBefore`. Resolves to the alarms and calls that are pending at that point. `has_writes`: those
    * entries include a client's request.
    */
-  save(entry: Entry, file: string, has_writes = true): Promise<readonly PendingAction[]> {
+  save(
+    entry: Entry,
+    file: string,
+    has_writes = true,
+    discards_empty = false,
+  ): Promise<readonly PendingAction[]> {
     // The application may have restarted as another version since the caller checked `can_save`.
     if (!this.#has_active_state) {
       return Promise.reject(new Error('the application does not have the state of the active version'));
     }
     const request = (path: string): Promise<readonly PendingAction[]> => this.#requestSave(entry, path);
     const saves = (path: string): Promise<readonly PendingAction[]> =>
-      this.#snapshot_check?.save({ entry, file: path, has_writes }, () => request(path)) ?? request(path);
+      this.#snapshot_check?.save({ entry, file: path, has_writes, discards_empty }, () => request(path)) ??
+      request(path);
     const { exchange } = this.options;
     return exchange === undefined ? saves(file) : exchange.receive(file, saves);
   }

@@ -96,6 +96,8 @@ export interface SaveRequest {
   readonly file: string;
   /** Whether the entries below `entry` include a client's request. */
   readonly has_writes: boolean;
+  /** Whether an empty file will not be used, so that it need not be reported. */
+  readonly discards_empty?: boolean;
 }
 
 /** What is known about one version of the application. */
@@ -196,7 +198,7 @@ export class SnapshotCheck {
     request: SaveRequest,
     pid: number | undefined,
   ): Promise<SnapshotFault | undefined> {
-    const { file, has_writes } = request;
+    const { file, has_writes, discards_empty = false } = request;
     if (findings.previous !== undefined && (await hasChanged(findings.previous))) return 'changed';
     const access = await this.#access(file, pid, findings.is_tested);
     const before = await stat(file, { bigint: true });
@@ -213,7 +215,7 @@ export class SnapshotCheck {
       findings.is_tested = has_writes || !is_empty;
     }
     if (access === 'open') return 'open';
-    return is_empty && has_writes ? 'empty' : undefined;
+    return is_empty && has_writes && !discards_empty ? 'empty' : undefined;
   }
 
   async #access(file: string, pid: number | undefined, is_tested: boolean): Promise<FileAccess> {

@@ -111,9 +111,14 @@ export interface SavingApp {
   /**
    * Saves the state after all entries below `entry` to a file. `entry` must be the commit index. Resolves to
    * the alarms and calls pending at that point; rejects on failure. `has_writes`: those entries include a
-   * client's request.
+   * client's request. `discards_empty`: an empty file will not be used.
    */
-  save(entry: Entry, file: string, has_writes: boolean): Promise<readonly PendingAction[]>;
+  save(
+    entry: Entry,
+    file: string,
+    has_writes: boolean,
+    discards_empty: boolean,
+  ): Promise<readonly PendingAction[]>;
   /** Called when the snapshot of the last `save` is complete. */
   onSaved?(saved: SavedFile): void;
 }
@@ -139,6 +144,9 @@ export interface SnapshotSchedulerOptions extends LogCompactorOptions {
   readonly randomHex: (bytes: number) => string;
 }
 
+/** The first snapshot was discarded, because it is empty. No database has an empty snapshot. */
+class EmptyStateError extends Error {}
+
 /** A probe was discarded, because the state has not shrunk. */
 class UnchangedSizeError extends Error {}
 
@@ -149,6 +157,8 @@ interface SaveOptions {
   readonly learner?: AgentState['learner'];
   /** Makes the snapshot a probe, which is retained only if it is much smaller than this one. */
   readonly probed?: StoredSnapshot | undefined;
+  /** The first requests often change nothing, so an empty file is then discarded instead of being reported. */
+  readonly is_first?: boolean;
 }
 
 export class SnapshotScheduler {
@@ -489,11 +499,15 @@ export class SnapshotScheduler {
     const before = snapshots.newest;
     this.#follow_up_ms = Infinity;
     try {
-      if (saves) await this.#save(configuration);
+      if (saves) await this.#save(configuration, { is_first: this.#lacks_first });
       else await copy(this.#least_useful);
       this.#delay = this.#randomDelay();
       await this.compact();
     } catch (error) {
+      if (error instanceof EmptyStateError) {
+        this.#failed_saves = MAX_FIRST_SAVES;
+        return;
+      }
       const action = saves ? 'save' : 'fetch';
       if (saves) this.#failed_saves++;
       this.#delay = this.#growth + (saves ? FAILURE_RETRY_GROWTH : COPY_RETRY_GROWTH);
@@ -511,7 +525,7 @@ export class SnapshotScheduler {
 
   async #save(
     configuration: Configuration,
-    { answers_from, learner = this.#options.state.learner, probed }: SaveOptions = {},
+    { answers_from, learner = this.#options.state.learner, probed, is_first = false }: SaveOptions = {},
   ): Promise<Entry> {
     const { state, journal, snapshots, app, dispatch, durable, log, now_ms } = this.#options;
     await snapshots.makeDirectory();
@@ -525,7 +539,8 @@ export class SnapshotScheduler {
     const known = journal.appended;
     const draft = snapshots.begin(entry);
     try {
-      const open = await app.save(entry, draft.app_file, learner.sessions.sessions.size > 0);
+      const open = await app.save(entry, draft.app_file, learner.sessions.sessions.size > 0, is_first);
+      if (is_first && (await snapshots.appBytesOf(draft)) === 0) throw new EmptyStateError();
       // Retaining the probe would shorten the log that a lagging member needs, and free nothing.
       if (probed !== undefined && !hasShrunk(probed, await snapshots.appBytesOf(draft))) {
         throw new UnchangedSizeError();

@@ -317,6 +317,7 @@ describe("an application's first snapshot", () => {
   /** Entry 1 has named the version. */
   async function named(app_follows = true): Promise<Fixture> {
     const fixture = (await Fixture.of(3, { has_versions: true, app_follows })).configure();
+    fixture.state_bytes = 10;
     await fixture.grow(2);
     expect(fixture.saves).to.be.empty;
     fixture.state.learner.active_version = { version: 'v1', at: entry(1) };
@@ -327,6 +328,15 @@ describe("an application's first snapshot", () => {
     const fixture = await named();
     await fixture.wait(5);
     expect(fixture.saves).to.deep.equal([2]);
+  });
+
+  it('is discarded silently if it is empty, and the next is taken when the log has grown', async () => {
+    const fixture = await named();
+    fixture.state_bytes = 0;
+    await fixture.wait(30);
+    expect([fixture.saves, fixture.snapshots.complete, fixture.notes]).to.deep.equal([[2], [], []]);
+    await fixture.grow(8);
+    expect(fixture.snapshots.newest?.entry).to.equal(10);
   });
 
   it('is fetched only by a node that does not run the application', async () => {
