@@ -99,8 +99,10 @@ describeWithReleases('a cluster whose nodes have diverged under release 1.0.0', 
 
     await makeLeader(site, third);
     await upgradePaxosd(site, correct);
-    const report = await site.cluster.command('status', `${correct.address}:${correct.http_port}`, '--json');
-    expect(report.stdout).to.include('app-unnamed');
+    await eventually('the problem app-unnamed', async () => {
+      const { body } = await correct.get('/cluster');
+      return JSON.stringify(body['troubles']).includes('app-unnamed') || undefined;
+    });
     await makeLeader(site, correct);
     await correct.process.logged('version');
     for (const node of [wrong, third]) await upgradePaxosd(site, node);
