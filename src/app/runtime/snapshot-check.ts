@@ -166,6 +166,7 @@ export class SnapshotCheck {
     if (findings.fault === 'changed') throw rejection(findings.fault);
     const result = await saves();
     const fault = await this.#inspect(findings, request, pid);
+    if (fault === 'empty' && request.discards_empty === true) return result;
     const is_new = fault !== findings.fault;
     findings.fault = fault;
     if (fault === undefined) return result;
@@ -198,7 +199,7 @@ export class SnapshotCheck {
     request: SaveRequest,
     pid: number | undefined,
   ): Promise<SnapshotFault | undefined> {
-    const { file, has_writes, discards_empty = false } = request;
+    const { file, has_writes } = request;
     if (findings.previous !== undefined && (await hasChanged(findings.previous))) return 'changed';
     const access = await this.#access(file, pid, findings.is_tested);
     const before = await stat(file, { bigint: true });
@@ -215,7 +216,7 @@ export class SnapshotCheck {
       findings.is_tested = has_writes || !is_empty;
     }
     if (access === 'open') return 'open';
-    return is_empty && has_writes && !discards_empty ? 'empty' : undefined;
+    return is_empty && has_writes ? 'empty' : undefined;
   }
 
   async #access(file: string, pid: number | undefined, is_tested: boolean): Promise<FileAccess> {
