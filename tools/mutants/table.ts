@@ -511,7 +511,7 @@ export const PROTOCOL_MUTANTS = {
     [
       'app/runtime/child-application',
       'done === undefined || busy !== undefined',
-      '($on && answered > done) || $&',
+      '$& || ($on && answered > done)',
     ],
   ],
   successor_replays: [
