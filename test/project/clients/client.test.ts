@@ -422,7 +422,8 @@ describe('a client of unreliable nodes', () => {
       const calls = [
         client.request(value),
         client.read(value, { anywhere: true }),
-        client.askAgain({ id: 1, no: 1, value }),
+        // A stored request may omit an empty value.
+        ...((value as unknown) === undefined ? [] : [client.askAgain({ id: 1, no: 1, value })]),
       ];
       for (const error of await Promise.all(calls.map((call) => call.catch((error: unknown) => error)))) {
         expect(String(error)).to.match(/^TypeError: a value must be a string, not \w+; encode it/);
