@@ -87,7 +87,10 @@ export class FileGuard {
     const record = (): FileRecord => recordAtStart(before, version(), isActive());
     if (scanning !== undefined) {
       await this.#store(FOREIGN);
-      void scanning.then(() => this.#storeSoon(record()));
+      void scanning.then(() => {
+        // Another version may have started during a slow scan.
+        if (this.#before_start === before) this.#storeSoon(record());
+      });
     } else if (!this.#isStored(record())) await this.#store(record());
   }
 

@@ -55,6 +55,17 @@ describe("the record of who has used an application's files", () => {
     expect(harness.stored).to.equal('foreign');
   });
 
+  it('is not cleared by the late scan of an earlier start', async () => {
+    const harness = new Harness();
+    let finishScan = (): void => undefined;
+    await harness.guard.beforeStart(new Promise((resolve) => (finishScan = resolve)));
+    await harness.start('v2', 'standby');
+    Object.assign(harness, { version: 'v1', is_active: true });
+    finishScan();
+    await nextTurn();
+    expect(harness.stored).to.equal('foreign');
+  });
+
   it('reveals a version that has started while the node did not know the active one', async () => {
     const harness = Object.assign(new Harness(), { used_by: undefined });
     expect(await harness.start('v2', 'active'), 'after an earlier release').to.equal('trusted');
