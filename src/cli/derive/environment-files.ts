@@ -8,7 +8,8 @@
  * - one that `pre-start` may write.
  *
  * The node reads those itself, on the primary, before `pre-start` and again before the program
- * (`environment-file`). If even that differs from the original start, the user decides.
+ * (`environment-file`). If even that differs from the original start, the user decides about a file that is
+ * replicated or in `/run`. Any other stays with systemd.
  */
 import { isWithin } from '../../keep/fs/paths.js';
 import { tryResolveLinks } from '../../keep/sqlite/paths.js';
