@@ -72,6 +72,8 @@ export class LogCompactor {
   /** The attachments of the entries below this one are deleted. */
   #collected_to = 0;
   #has_failed = false;
+  /** The number of snapshots that the last compaction has retained. */
+  #retained = 0;
   /**
    * The last snapshot that was read in full to make space for a transfer. If intact, it needs no older one.
    */
@@ -118,11 +120,13 @@ export class LogCompactor {
     return is_in_log && newest !== this.#checked?.snapshot ? newest : undefined;
   }
 
-  /** Whether `compact` would now remove something that its last run had to leave. */
+  /** Whether `compact` would now remove something that its last run had to leave, or that is surplus since. */
   get is_due(): boolean {
     const held_from = this.#heldFrom(this.#neededEntries());
     if (this.#has_failed || this.#first_attachment > this.#collected_to) return true;
     if (this.#unchecked !== undefined) return true;
+    // Cutovers, closes and standbys add snapshots without a compaction of their own.
+    if (this.#options.snapshots.complete.length > Math.max(KEPT_SNAPSHOTS, this.#retained)) return true;
     if (this.#held_at === undefined) return false;
     return held_from > this.#held_at || !this.#canAfford(held_from);
   }
@@ -156,7 +160,10 @@ export class LogCompactor {
     const first = this.#heldFrom(needed);
     this.#held_at = first < this.#target ? first : undefined;
     const anchors = new Set(needed.map((entry) => this.#anchorOf(entry)));
-    await snapshots.prune(first, (entry) => anchors.has(entry), collects);
+    const pruning = snapshots.prune(first, (entry) => anchors.has(entry), collects);
+    // `prune` updates the list at once. A snapshot that arrives while it deletes the files is not counted.
+    this.#retained = snapshots.complete.length;
+    await pruning;
     const advances = first > state.learner.first;
     // A snapshot may have been found damaged meanwhile, and the log is then its only replacement.
     if (advances && first > this.#target) return;

@@ -540,6 +540,7 @@ export class SnapshotScheduler {
     const draft = snapshots.begin(entry);
     try {
       const open = await app.save(entry, draft.app_file, learner.sessions.sessions.size > 0, is_first);
+      this.#reclaimer.onSaved(began_ms, now_ms());
       if (is_first && (await snapshots.appBytesOf(draft)) === 0) throw new EmptyStateError();
       // Retaining the probe would shorten the log that a lagging member needs, and free nothing.
       if (probed !== undefined && !hasShrunk(probed, await snapshots.appBytesOf(draft))) {

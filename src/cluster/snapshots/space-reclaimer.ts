@@ -35,6 +35,9 @@ const SETTLE_MS = 25_000;
 /** The time between probes that find no decrease. */
 const PROBE_INTERVAL = { first_ms: 60_000, factor: 4, max_ms: 24 * 3_600_000, max_if_short_ms: 600_000 };
 
+/** A probe is a full save, so it waits this many times as long as the last save took, unless space is short. */
+const PROBE_WAIT_PER_SAVE = 100;
+
 /** The wait after a failure. A fetch fails until a peer has taken its own snapshot. */
 const RETRY = { first_ms: 5_000, factor: 2, max_ms: 600_000 };
 
@@ -73,6 +76,8 @@ export class SpaceReclaimer {
   /** The last probe that found no decrease, and the usual wait for the next. */
   #probed = NO_PROBE;
   #failed = NO_FAILURE;
+  /** See `PROBE_WAIT_PER_SAVE`. */
+  #probes_from_ms = -Infinity;
 
   /** Call every second. Returns the work that is due, whose outcome the caller must report. */
   poll(usage: SpaceUsage): Reclamation | undefined {
@@ -112,6 +117,7 @@ export class SpaceReclaimer {
     if (!has_writes || stateBytes(newest) < MIN_FREED_BYTES.usually) return undefined;
     const is_short = usage.free_bytes < stateBytes(newest) + RESERVE_BYTES;
     if (usage.probe_delays_clients && !is_short) return undefined;
+    if (usage.now_ms < this.#probes_from_ms && !is_short) return undefined;
     const wait_ms = is_short ? Math.min(interval_ms, PROBE_INTERVAL.max_if_short_ms) : interval_ms;
     return usage.now_ms >= at_ms + wait_ms ? { work: 'probe', is_short } : undefined;
   }
@@ -125,6 +131,11 @@ export class SpaceReclaimer {
     if (bytes > expectedBytes(before, usage) + MIN_FREED_BYTES.if_short) return this.onFailure(now_ms);
     this.#probed = NO_PROBE;
     this.#failed = NO_FAILURE;
+  }
+
+  /** The application has saved its state, for any purpose. */
+  onSaved(began_ms: number, now_ms: number): void {
+    this.#probes_from_ms = now_ms + PROBE_WAIT_PER_SAVE * (now_ms - began_ms);
   }
 
   /** A probe has found no decrease in the entries below `entry`. */

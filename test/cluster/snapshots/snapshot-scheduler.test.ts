@@ -28,6 +28,8 @@ class Fixture {
   can_save = true;
   /** The size of the file that the application saves. */
   state_bytes = 0;
+  /** The duration of a save. */
+  save_ms = 0;
   /** The error with which a save or a copy fails. */
   failure: string | undefined;
   members_know = true;
@@ -124,6 +126,7 @@ class Fixture {
   async #save(at: Entry, path: string): Promise<readonly PendingAction[]> {
     if (this.failure !== undefined) throw new Error(this.failure);
     this.saves.push(at);
+    this.now_ms += this.save_ms;
     const file = await this.storage.open(path, 'create');
     await file.close();
     if (this.state_bytes > 0) this.storage.put(path, Buffer.alloc(this.state_bytes));
@@ -173,6 +176,35 @@ describe('the snapshot scheduler (spec.md, "Snapshots")', () => {
     const fixture = await Fixture.of();
     await fixture.grow(100);
     expect([fixture.saves, fixture.copies, fixture.events]).to.deep.equal([[], [], []]);
+  });
+
+  it('prunes the snapshots that were added outside its schedule, once for each', async () => {
+    const fixture = (await Fixture.of()).configure();
+    const kept = (): number[] => fixture.snapshots.complete.map((stored) => stored.entry);
+    const hold = fixture.holds.add(entry(2));
+    for (let i = 0; i < 6; i++) {
+      await fixture.grow(1);
+      await fixture.scheduler.saveNow();
+      await fixture.tick();
+    }
+    expect(kept()).to.deep.equal([2, 5, 6]);
+    await fixture.scheduler.maintain();
+    expect(fixture.cuts).to.deep.equal([2]);
+    hold.release();
+    await fixture.tick();
+    expect(kept()).to.deep.equal([5, 6]);
+  });
+
+  it('probes for a deletion only after a hundred times the duration of the last save', async () => {
+    const fixture = (await Fixture.of()).configure();
+    fixture.state_bytes = 16 * MIB;
+    fixture.save_ms = 3_000;
+    await fixture.grow(10);
+    await fixture.grow(1);
+    await fixture.wait(300);
+    expect(fixture.saves).to.deep.equal([10]);
+    await fixture.wait(30);
+    expect(fixture.saves).to.deep.equal([10, 11]);
   });
 
   it('postpones a snapshot within a large transaction until its commit, a limit or a shortage of space', async () => {
