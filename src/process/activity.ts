@@ -33,6 +33,15 @@ export function watchActivity(root: number): () => boolean {
   return isActive;
 }
 
+/** The bytes that `root` and its descendants have read and written so far; undefined if that is unknown. */
+export function totalIoBytes(root: number): number | undefined {
+  try {
+    return descendants(root).reduce((sum, { pid }) => sum + ioBytes(pid), 0) || undefined;
+  } catch {
+    return undefined;
+  }
+}
+
 /**
  * Returns `pid` and its descendants. `ProcessTree` would also find detached ones, but it examines every process
  * of the machine, which can block a node for longer than the leader timeout.

@@ -8,7 +8,7 @@ import { removeIfExists } from '../journal/segment.js';
 import { unreadable, unwritable, writeFully, type Storage, type StorageFile } from '../journal/storage.js';
 import { ObjectDirectory } from './object-directory.js';
 import { bytesOf, objectName, readObjectList, startsWithObjectList } from './objects.js';
-import { linesOf, PART_BYTES, SnapshotReader, type AppFile, type Contents } from './text.js';
+import { BULK_BYTES, linesOf, PART_BYTES, SnapshotReader, type AppFile, type Contents } from './text.js';
 
 /**
  * The snapshot directory. A snapshot consists of an application file and a node file, whose presence marks it
@@ -47,6 +47,8 @@ export function partOf(file: string): { readonly name: string; readonly part: st
 
 /** Bytes per read or write. Other work can run between two chunks. */
 const CHUNK_BYTES = 64 * 1024;
+
+const TRUNCATED = 'it was truncated during the read';
 
 /** Writes and flushes the node file under its temporary name. */
 export async function writeNodePart(storage: Storage, path: string, contents: Contents): Promise<void> {
@@ -118,8 +120,11 @@ export async function readNodePart(storage: Storage, path: string): Promise<Cont
   }
 }
 
-async function readAt(file: StorageFile, path: string, offset: number, length: number): Promise<Buffer> {
-  const bytes = Buffer.allocUnsafe(length);
+function readAt(file: StorageFile, path: string, offset: number, length: number): Promise<Buffer> {
+  return readInto(Buffer.allocUnsafe(length), file, path, offset);
+}
+
+async function readInto(bytes: Buffer, file: StorageFile, path: string, offset: number): Promise<Buffer> {
   const count = await file.read(bytes, offset).catch((error: unknown) => {
     throw refusal(path, error);
   });
@@ -129,8 +134,24 @@ async function readAt(file: StorageFile, path: string, offset: number, length: n
 /** Like `readAt`, for a caller that has no checksum with which to detect missing bytes. */
 async function readExactly(file: StorageFile, path: string, offset: number, length: number): Promise<Buffer> {
   const bytes = await readAt(file, path, offset, length);
-  if (bytes.length < length) throw unreadable(path, 'it was truncated during the read');
+  if (bytes.length < length) throw unreadable(path, TRUNCATED);
   return bytes;
+}
+
+/**
+ * Yields the parts of an application file, each of which is valid only until the next. A part is too short if
+ * the file was truncated meanwhile.
+ */
+async function* partsOf(file: StorageFile, path: string): AsyncGenerator<{ at: number; bytes: Buffer }> {
+  const { size } = file;
+  const buffer = Buffer.allocUnsafe(Math.min(BULK_BYTES, size));
+  for (let start = 0; start < size; start += BULK_BYTES) {
+    const length = Math.min(BULK_BYTES, size - start);
+    const chunk = await readInto(buffer.subarray(0, length), file, path, start);
+    for (let at = 0; at < length; at += PART_BYTES) {
+      yield { at: start + at, bytes: chunk.subarray(at, at + PART_BYTES) };
+    }
+  }
 }
 
 /**
@@ -146,8 +167,8 @@ export async function sealAppFile(
   try {
     const parts: number[] = [];
     let has_objects = false;
-    for (let at = 0; at < file.size; at += PART_BYTES) {
-      const bytes = await readExactly(file, path, at, Math.min(PART_BYTES, file.size - at));
+    for await (const { at, bytes } of partsOf(file, path)) {
+      if (bytes.length < Math.min(PART_BYTES, file.size - at)) throw unreadable(path, TRUNCATED);
       if (at === 0) has_objects = startsWithObjectList(bytes);
       parts.push(crc32(bytes));
     }
@@ -178,9 +199,8 @@ export async function faultOfAppFile(
   if (file === undefined) return MISSING;
   try {
     if (file.size !== app_bytes) return `it has ${file.size} bytes, and should have ${app_bytes}`;
-    for (const [i, checksum] of parts.entries()) {
-      const at = i * PART_BYTES;
-      const bytes = await readAt(file, path, at, Math.min(PART_BYTES, app_bytes - at));
+    for await (const { at, bytes } of partsOf(file, path)) {
+      const checksum = parts[at / PART_BYTES];
       if (crc32(bytes) !== checksum) return `it is damaged between bytes ${at} and ${at + bytes.length}`;
     }
     return undefined;

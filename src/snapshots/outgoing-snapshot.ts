@@ -1,7 +1,7 @@
 import type { Entry } from '../core/types/ids.js';
 import type { Storage, StorageFile } from '../journal/storage.js';
 import { appPath, nodePath } from './files.js';
-import { PART_BYTES } from './text.js';
+import { BULK_BYTES, PART_BYTES } from './text.js';
 
 /**
  * The open files of a snapshot that is being sent. They stay readable until closed, even if they are removed
@@ -33,10 +33,11 @@ export class OutgoingSnapshot {
     }
   }
 
-  /** Reads the part of a file at `offset`; empty at the end of the file. */
-  async read(file: 'node' | 'app' | 'objects', offset: number): Promise<Buffer> {
+  /** Reads the chunk of a file at `offset`; empty at the end of the file. */
+  async read(file: 'node' | 'app' | 'objects', offset: number, is_raw = false): Promise<Buffer> {
     if (file === 'objects') throw new RangeError('objects are requested separately');
-    const bytes = Buffer.allocUnsafe(Math.max(0, Math.min(PART_BYTES, this.files[file].size - offset)));
+    const max_bytes = is_raw ? BULK_BYTES : PART_BYTES;
+    const bytes = Buffer.allocUnsafe(Math.max(0, Math.min(max_bytes, this.files[file].size - offset)));
     if (bytes.length === 0) return bytes;
     return bytes.subarray(0, await this.files[file].read(bytes, offset));
   }

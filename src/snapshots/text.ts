@@ -21,8 +21,11 @@ import { lineOf, lineOfPieces, textOfLine } from '../journal/format.js';
  */
 const VERSION = 1;
 
-/** The application file is checksummed and sent in parts of this size. */
+/** The application file is checksummed in parts of this size, which also fit into a message as base64. */
 export const PART_BYTES = 96 * 1024;
+
+/** Whole files are read, and sent as raw bytes, in chunks of this size, because each read has a fixed cost. */
+export const BULK_BYTES = 16 * PART_BYTES;
 
 /** Checksums per line. */
 const PARTS_PER_LINE = 1024;

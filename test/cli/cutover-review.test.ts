@@ -1,8 +1,9 @@
 import { expect } from 'chai';
 import { describe as describeComparison } from '../../src/app/runtime/divergence/standby.js';
-import { standbyOf } from '../../src/cli/setup/remote/observation.js';
+import { standbyOf, whyUnready } from '../../src/cli/setup/remote/observation.js';
 import { RollingRestart, type ManagedNode } from '../../src/cli/setup/remote/restart-executor.js';
 import type { ClusterState } from '../../src/cli/setup/remote/rolling-plan.js';
+import type { AgentStatus } from '../../src/index.js';
 import { entry } from '../../src/core/types/ids.js';
 
 const MATCHING = describeComparison({ compared: 1_970, different: 0 });
@@ -104,5 +105,27 @@ describe('a rolling restart with a new version of an application', () => {
     const output = await restart({ versions, installed: 'v1', comparison: DIFFERING, accepts: false });
     expect(output).not.to.include('QUESTION');
     expect(versions).to.eql(['v1', 'v1', 'v1']);
+  });
+});
+
+describe('the reason for which a rolling restart waits', () => {
+  function reasonWith(snapshots: object, app: object): string | undefined {
+    const entries = { chosen: 9, known_chosen_elsewhere: 9 };
+    const status = { reason: 'its version is being compared', snapshots, entries, app };
+    return whyUnready({ unit: {}, is_ready: false, status: status as unknown as AgentStatus });
+  }
+
+  it('includes the progress of a transfer', () => {
+    const coming = { entry: 7, bytes: 2 ** 29, total_bytes: 2 ** 31, remaining_ms: 12_000 };
+    expect(reasonWith({ coming }, {})).to.contain(
+      'compared. It is receiving a snapshot: 512 MiB of 2 GiB, 12 s left.',
+    );
+  });
+
+  it('includes the progress of a load', () => {
+    const app = { command: 'jobs', busy: 'loading', state_bytes: 2 ** 31 };
+    expect(reasonWith({ coming: null, load_io_bytes: 2 ** 30 }, app)).to.contain(
+      'It is loading the application snapshot: 2 GiB, with 1 GiB read and written so far.',
+    );
   });
 });

@@ -28,6 +28,7 @@ import { RegisteredApp, type AppState, type ReaderCallbacks } from './registered
 import {
   NEWEST_SNAPSHOT,
   refusalOf,
+  resumeOffset,
   SnapshotStream,
   type OpenSnapshot,
 } from '../../net/log/snapshot-stream.js';
@@ -263,9 +264,9 @@ export class LogReaders {
       const stream = new SnapshotStream({
         snapshot,
         sink: connection,
-        offset: snapshot.name === wanted ? offset : 0,
+        offset: resumeOffset(message, snapshot),
         is_objects: objects !== undefined,
-        is_raw: objects !== undefined && message.raw === true,
+        is_raw: message.raw === true,
         pace: this.#options.newPace?.(),
         onSent: () => {
           const reader = this.#readers.get(connection.id);

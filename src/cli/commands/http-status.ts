@@ -108,11 +108,15 @@ const SHOWN = object(
       problems: { type: 'array', items: object({ text: { type: 'string' }, advice: { type: 'string' } }) },
       requests: object({ put: count }),
     }),
-    snapshots: object({
-      log_from: count,
-      kept: { type: 'array', items: snapshot },
-      coming: { anyOf: [snapshot, { type: 'null' }] },
-    }),
+    snapshots: object(
+      {
+        log_from: count,
+        kept: { type: 'array', items: snapshot },
+        coming: { anyOf: [snapshot, { type: 'null' }] },
+        load_io_bytes: count,
+      },
+      ['load_io_bytes'],
+    ),
   },
   ['snapshots', 'security', 'alarms', 'calls', 'backup'],
 );

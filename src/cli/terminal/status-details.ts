@@ -5,7 +5,7 @@ import type { ClusterView } from '../../server/monitoring/cluster-view.js';
 import { conditionText, type KeptStatus } from '../../cluster/program/program-status.js';
 import { pairText } from '../../cluster/members/member-list.js';
 import { paragraph, table } from './columns.js';
-import { amountText, sizeText, taskOf } from './task.js';
+import { describeTask, sizeText, taskOf } from './task.js';
 
 /** The fields that release 0.2.0 does not report. */
 type LaterField = 'kept' | 'versions' | 'alarms' | 'calls';
@@ -71,9 +71,8 @@ function findingsOf(node: AgentStatus): string[] {
  */
 export function warningsOf(node: AgentStatus, isReachable: (peer: string) => boolean): string[] {
   const task = taskOf(node);
-  const left = task?.remaining_ms === undefined ? '' : `, ${durationText(task.remaining_ms)} left`;
   return [
-    ...(task ? [`${node.address} is ${task.what}: ${amountText(task)}${left}`] : []),
+    ...(task ? [`${node.address} is ${describeTask(task)}`] : []),
     ...setAsideOf(node),
     ...(node.kept?.in_use ?? []).map((line) => `${node.address}: ${line}`),
     ...directoryWarningsOf(node),

@@ -1,4 +1,5 @@
 import type { LogCode } from '../../common/log-codes.js';
+import { durationText } from '../../core/types/duration.js';
 import type { CatchUpStatus } from '../../server/monitoring/status.js';
 
 /** A long-running activity of a node. */
@@ -13,6 +14,8 @@ export interface Task {
   readonly total?: number | undefined;
   /** The node's own estimate. */
   readonly remaining_ms?: number | undefined;
+  /** The bytes read and written so far, for a task whose `done` is unknown. */
+  readonly io_bytes?: number | undefined;
 }
 
 /** The task of reading the journal at startup. */
@@ -55,7 +58,13 @@ export function taskOf({ snapshots, entries, app, kept }: CatchUpStatus): Task |
   if (!('command' in app)) return undefined;
   const { busy, state_bytes, done, replay_to } = app;
   if (busy === 'loading') {
-    return { what: 'loading the application snapshot', unit: 'bytes', total: state_bytes };
+    const io_bytes = snapshots?.load_io_bytes;
+    return {
+      what: 'loading the application snapshot',
+      unit: 'bytes',
+      total: state_bytes,
+      ...(io_bytes && { io_bytes }),
+    };
   }
   if (done === null || replay_to === undefined || replay_to - done < least) return undefined;
   return { what: 'replaying the log to the application', unit: 'entries', done, total: replay_to };
@@ -76,4 +85,11 @@ export function amountText({ unit, done, total }: Task): string {
   const noun = unit === 'bytes' ? '' : ` ${unit}`;
   if (total === undefined) return done === undefined ? '' : `${text(done)}${noun}`;
   return done === undefined ? `${text(total)}${noun}` : `${text(done)} of ${text(total)}${noun}`;
+}
+
+/** Completes "the node is …" with the task and its progress. */
+export function describeTask(task: Task): string {
+  const left = task.remaining_ms === undefined ? '' : `, ${durationText(task.remaining_ms)} left`;
+  const io = task.io_bytes === undefined ? '' : `, with ${sizeText(task.io_bytes)} read and written so far`;
+  return `${task.what}: ${amountText(task)}${io}${left}`;
 }

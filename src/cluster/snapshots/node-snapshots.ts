@@ -74,6 +74,11 @@ export interface SnapshotStatus {
   readonly kept: readonly { readonly entry: number; readonly bytes: number }[];
   /** Progress of the snapshot being received; null if there is none. */
   readonly coming: TransferStatus | null;
+  /**
+   * While the application loads a snapshot: the bytes that its process has read and written. An application
+   * reports no progress itself, and this may reach a multiple of the snapshot's size.
+   */
+  readonly load_io_bytes?: number;
 }
 
 /** The system services that snapshots need. */
@@ -130,6 +135,10 @@ export class NodeSnapshots {
   readonly #holds: LogHolds;
   /** The holds of the backup's uploader, by snapshot entry. */
   readonly #upload_holds = new Map<Entry, Hold>();
+  /** The transfers of `copy` that are in progress. */
+  readonly #copies = new Set<SnapshotTransfer>();
+  /** When this node last sent a chunk of a snapshot, or received one of a copy. */
+  transferred_ms = -Infinity;
   #deps: SnapshotDeps | undefined;
   #collecting: Promise<void> | undefined;
   #scheduler: SnapshotScheduler | undefined;
@@ -289,7 +298,8 @@ export class NodeSnapshots {
 
   get status(): Omit<SnapshotStatus, 'log_from'> {
     const kept = this.snapshots.usable.map((one) => ({ entry: one.entry, bytes: stateBytes(one) }));
-    return { kept, coming: this.transfer.status ?? null };
+    const coming = [this.transfer, ...this.#copies].find(({ status }) => status !== undefined)?.status;
+    return { kept, coming: coming ?? null };
   }
 
   /** Call when the commit index advances. */
@@ -320,17 +330,18 @@ export class NodeSnapshots {
   async openForPeer(name: string, entry: Entry, objects?: WantedObjects): Promise<OpenSnapshot | undefined> {
     if (objects !== undefined) return this.#openObjects(name, objects);
     const opened = await this.snapshots.open(name, entry);
-    if (opened === undefined || name === NEWEST_SNAPSHOT) return opened;
-    const hold = this.#holds.add(opened.entry);
+    if (opened === undefined) return undefined;
+    const hold = name === NEWEST_SNAPSHOT ? undefined : this.#holds.add(opened.entry);
     return {
       name: opened.name,
       entry: opened.entry,
-      read: (file, offset) => {
-        hold.renew();
-        return opened.read(file, offset);
+      read: (...chunk) => {
+        hold?.renew();
+        this.transferred_ms = this.host.now_ms();
+        return opened.read(...chunk);
       },
       close: () => opened.close(),
-      release: () => hold.release(RECONNECT_MS),
+      release: () => hold?.release(RECONNECT_MS),
     };
   }
 
@@ -418,19 +429,40 @@ export class NodeSnapshots {
       driver.dispatch({ type: 'saving' });
       await this.#flushes.until(journal.appended);
     };
+    const onPart = (): void => {
+      this.transferred_ms = this.host.now_ms();
+    };
     const reasons: string[] = [];
     for (const { index, ...peer } of this.#peers(first)) {
-      const options = { ...this.#objectFetch(index), beforeAdopting };
+      const options = { ...this.#objectFetch(index), beforeAdopting, onPart };
       const transfer = new SnapshotTransfer(this.snapshots, this.host.log, options);
+      this.#copies.add(transfer);
       try {
-        await this.host.copy({ ...peer, least, transfer, signal: this.#stopping.signal });
+        await this.#copyFrom(peer, least, transfer);
         return;
       } catch (error) {
         reasons.push(error instanceof Error ? error.message : String(error));
+      } finally {
+        this.#copies.delete(transfer);
       }
       await transfer.abort();
     }
     throw new Error(reasons.join('; '));
+  }
+
+  /** Resumes after a broken connection, for as long as each connection gets further than the last. */
+  async #copyFrom(peer: Peer, least: Entry, transfer: SnapshotTransfer): Promise<void> {
+    const { signal } = this.#stopping;
+    for (let received_bytes = 0; ;) {
+      try {
+        await this.host.copy({ ...peer, least, transfer, signal });
+        return;
+      } catch (error) {
+        const { bytes = 0, total_bytes = 0 } = transfer.status ?? {};
+        if (signal.aborted || bytes <= received_bytes || bytes >= total_bytes) throw error;
+        received_bytes = bytes;
+      }
+    }
   }
 
   /** Resolves when no snapshot is being saved or received. */

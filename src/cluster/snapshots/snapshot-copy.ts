@@ -2,6 +2,7 @@ import type { Address } from '../../core/types/address.js';
 import type { Entry } from '../../core/types/ids.js';
 import type { LogFetch } from '../../driver/ports.js';
 import { fetchLog, type FetchOptions } from '../../net/log/fetch-log.js';
+import { entryOfName } from '../../snapshots/files.js';
 import type { SnapshotTransfer } from './snapshot-transfer.js';
 
 export interface CopyOptions extends Pick<FetchOptions, 'self' | 'credentials'> {
@@ -20,10 +21,12 @@ export interface CopyOptions extends Pick<FetchOptions, 'self' | 'credentials'> 
 }
 
 /**
- * Fetches a snapshot from a peer. Rejects if the peer has no acceptable one or the transfer is incomplete.
+ * Fetches a snapshot from a peer, or the rest of the one that `transfer` has partly received. Rejects if
+ * the peer has no acceptable one or the transfer is incomplete.
  */
 export function copySnapshot(options: CopyOptions): Promise<void> {
   const { least, transfer, signal, open = fetchLog, ...request } = options;
+  const { partial } = transfer;
   let stop = (): void => undefined;
   const copied = new Promise<void>((resolve, reject) => {
     const end = (error: unknown): void => {
@@ -34,12 +37,12 @@ export function copySnapshot(options: CopyOptions): Promise<void> {
     let taking: Promise<unknown> = Promise.resolve();
     const fetch: LogFetch = open({
       ...request,
-      first: least,
+      first: partial === undefined ? least : entryOfName(partial.snapshot),
       onEntry: () => undefined,
       // The last part may be complete although the stream has ended.
       onEnded: (reason) => void taking.then(() => reject(new Error(reason))),
       snapshots: {
-        partial: transfer.partial,
+        partial,
         only: true,
         onPart: (part) => {
           fetch.pause();

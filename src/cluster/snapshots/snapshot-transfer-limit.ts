@@ -34,7 +34,7 @@ export function limitSnapshotTransfers(open: SnapshotOpener, max = MAX_TRANSFERS
       name: snapshot.name,
       entry: snapshot.entry,
       skipHole: () => snapshot.skipHole?.() ?? 0,
-      read: async (file, offset) => {
+      read: async (...chunk) => {
         // The descriptor may have been reused for another file.
         if (transfer.is_closed) {
           throw new Error('the snapshot transfer was evicted by newer transfers; try again');
@@ -43,7 +43,7 @@ export function limitSnapshotTransfers(open: SnapshotOpener, max = MAX_TRANSFERS
         all.add(transfer);
         transfer.is_reading = true;
         try {
-          return await snapshot.read(file, offset);
+          return await snapshot.read(...chunk);
         } finally {
           transfer.is_reading = false;
         }

@@ -30,7 +30,7 @@ export interface TransferStatus {
   readonly bytes: number;
   /** Absent until the sender has reported the size. */
   readonly total_bytes?: number;
-  /** An estimate, while objects are received. */
+  /** An estimate; absent until the rate is known. */
   readonly remaining_ms?: number;
 }
 
@@ -44,6 +44,8 @@ interface Download {
 export interface TransferOptions extends Partial<Pick<ObjectFetch, 'sources' | 'signal'>> {
   /** Awaited before a complete snapshot is stored, and may reject it. */
   readonly beforeAdopting?: (entry: Entry) => Promise<void>;
+  /** Called for each part that arrives. */
+  readonly onPart?: () => void;
 }
 
 /** Whether the received files are still valid after `error`. */
@@ -64,6 +66,9 @@ export class SnapshotTransfer {
   #writing: Promise<unknown> = Promise.resolve();
   /** The download of the incoming snapshot's objects. */
   #download: Download | undefined;
+  #estimate = new TimeEstimate();
+  /** The estimate for the application's file. */
+  #remaining_ms: number | undefined;
   readonly #limited: Log;
   /** Whether a snapshot did not fit, and the node has made no progress since. */
   lacks_space = false;
@@ -87,7 +92,7 @@ export class SnapshotTransfer {
     const { entry, app_bytes, total_bytes } = this.#incoming;
     const objects = this.#download ?? { bytes: 0, total_bytes: 0 };
     const total = total_bytes !== undefined && { total_bytes: total_bytes + objects.total_bytes };
-    const { remaining_ms } = this.#download ?? {};
+    const remaining_ms = this.#download === undefined ? this.#remaining_ms : this.#download.remaining_ms;
     return {
       entry,
       bytes: app_bytes + objects.bytes,
@@ -133,6 +138,7 @@ export class SnapshotTransfer {
 
   /** Stores a part. After the last part is durable, resolves to the snapshot's contents. */
   take(part: SnapshotPart): Promise<Snapshot | undefined> {
+    this.options.onPart?.();
     const taken = this.#taking.then(() => this.#take(part));
     this.#taking = taken.catch(() => undefined);
     return taken;
@@ -146,7 +152,10 @@ export class SnapshotTransfer {
       const incoming = await this.#incomingFor(snapshot);
       const written = incoming.take(file, offset, bytes);
       this.#writing = written;
-      if (!(await written)) return undefined;
+      const is_complete = await written;
+      const { app_bytes, total_bytes } = incoming;
+      if (total_bytes !== undefined) this.#remaining_ms = this.#estimate.remaining_ms(app_bytes, total_bytes);
+      if (!is_complete) return undefined;
       await this.options.beforeAdopting?.(incoming.entry);
       const { complete: stored, snapshot: contents } = await this.#adopt(incoming);
       this.#incoming = undefined;
@@ -194,6 +203,8 @@ export class SnapshotTransfer {
     const incoming = await this.snapshots.receive(name);
     this.log('info', 'snapshot-coming', 'receiving a snapshot from another node', { entry: incoming.entry });
     this.#incoming = incoming;
+    this.#estimate = new TimeEstimate();
+    this.#remaining_ms = undefined;
     return incoming;
   }
 

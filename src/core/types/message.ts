@@ -545,7 +545,7 @@ export const MESSAGES = {
     offset: optional(counter()),
     /** Extension: instead of the log, send these snapshot objects, whose names are separated by commas. */
     objects: optional(TEXT),
-    /** Extension: the chunks of `objects` may be raw bytes, and may omit zeros, which leaves gaps. */
+    /** Extension: chunks may be raw bytes. Those of `objects` may omit zeros, which leaves gaps. */
     raw: optional(FLAG),
     token: TOKEN,
     /** Extension: the `members` of the agent's greetings. Only a node of the same cluster serves the log. */

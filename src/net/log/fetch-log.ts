@@ -33,7 +33,7 @@ import { dial, tokenOf } from '../common/dial.js';
 import { connectTo, onceConnected, signatureOf, type LocalEndpoint } from '../common/hosts.js';
 import { errorCode } from '../../common/errors.js';
 import { printable } from '../../common/logging.js';
-import { ANY_SNAPSHOT, MAX_RAW_BYTES, NEWEST_SNAPSHOT, SNAPSHOT_FILES } from './snapshot-stream.js';
+import { MAX_RAW_BYTES, SNAPSHOT_FILES, snapshotRequest } from './snapshot-stream.js';
 
 /** A peer on the same network connects within milliseconds. After a timeout, another peer is tried. */
 const CONNECT_TIMEOUT_MS = 1_000;
@@ -224,9 +224,9 @@ class Fetch implements LogFetch {
         entry: first,
         ...(members !== undefined && { members, format: NEWEST_FORMAT }),
         ...(snapshots && {
-          snapshot: snapshots.only === true ? NEWEST_SNAPSHOT : ANY_SNAPSHOT,
-          ...snapshots.partial,
-          ...(snapshots.objects && { objects: snapshots.objects.join(','), raw: true }),
+          ...snapshotRequest(snapshots),
+          ...(snapshots.objects && { objects: snapshots.objects.join(',') }),
+          raw: true,
         }),
         ...tokenOf(credentials),
       };

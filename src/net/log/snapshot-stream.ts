@@ -4,6 +4,7 @@ import { errorText } from '../../core/types/errors.js';
 import type { Entry } from '../../core/types/ids.js';
 import { MessageType, type ClientApp, type ErrorMessage } from '../../core/types/message.js';
 import { changedRuns } from '../../common/holes.js';
+import type { SnapshotSink } from '../../driver/ports.js';
 import type { CatchUpThrottle } from './catch-up-throttle.js';
 import type { StreamSink } from './stream-sink.js';
 
@@ -19,6 +20,22 @@ export const ANY_SNAPSHOT = 'any';
 
 /** Requests only a snapshot, reaching at least the given entry, without the log after it. */
 export const NEWEST_SNAPSHOT = 'newest';
+
+/** The fields of a ClientApp that request a snapshot, or the rest of one. */
+export function snapshotRequest({ only, partial }: SnapshotSink): Pick<ClientApp, 'snapshot' | 'offset'> {
+  // With a name instead of `NEWEST_SNAPSHOT`, the peer would send the log if it still has that.
+  if (only === true) return { ...partial, snapshot: NEWEST_SNAPSHOT };
+  return { snapshot: ANY_SNAPSHOT, ...partial };
+}
+
+/**
+ * The offset at which to send `opened`. A request for `NEWEST_SNAPSHOT` identifies the partly received one only
+ * by its entry. The receiver rejects the rest of another snapshot, whose chunks have another name.
+ */
+export function resumeOffset({ snapshot, entry, offset = 0 }: ClientApp, opened: OpenSnapshot): number {
+  const is_same = snapshot === NEWEST_SNAPSHOT ? opened.entry === entry : opened.name === snapshot;
+  return is_same ? offset : 0;
+}
 
 /** The objects that a peer requests, and the start in the first of them. */
 export interface WantedObjects {
@@ -40,8 +57,8 @@ export type SnapshotOpener = (
 export interface OpenSnapshot {
   readonly name: string;
   readonly entry: Entry;
-  /** Reads the chunk at `offset`; empty at the end of the file. */
-  read(file: SnapshotFile, offset: number): Promise<Buffer>;
+  /** Reads the chunk at `offset`; empty at the end of the file. A raw chunk need not fit into a message. */
+  read(file: SnapshotFile, offset: number, is_raw?: boolean): Promise<Buffer>;
   /** Skips the hole that follows the last chunk, if any, and returns its length. */
   skipHole?(): number;
   /** Idempotent. */
@@ -72,7 +89,7 @@ export interface SnapshotStreamOptions {
   readonly offset: number;
   /** Whether `snapshot` consists of objects. */
   readonly is_objects?: boolean;
-  /** Whether chunks are sent as raw bytes, and without zeros. */
+  /** Whether chunks are sent as raw bytes, and those of objects without zeros. */
   readonly is_raw?: boolean;
   readonly pace?: CatchUpThrottle | undefined;
   /** Yields between chunks. The simulator replaces it. */
@@ -117,10 +134,10 @@ export class SnapshotStream {
     const { snapshot, sink, is_raw = false, pace, rest = restFor } = this.#options;
     const { name, entry } = snapshot;
     for (let offset = first; !this.#stopped;) {
-      const bytes = await snapshot.read(file, offset);
+      const bytes = await snapshot.read(file, offset, is_raw);
       if (!sink.writable) await new Promise<void>((resolve) => sink.onDrain(resolve));
       if (this.#hasStopped()) return;
-      const runs = is_raw ? changedRuns(bytes, offset) : [[offset, bytes] as const];
+      const runs = is_raw && file === 'objects' ? changedRuns(bytes, offset) : [[offset, bytes] as const];
       // One byte of a chunk of zeros is sent, so that the reader does not time out.
       for (const [at, run] of runs.length > 0 ? runs : [[offset, bytes.subarray(0, 1)] as const]) {
         const content = is_raw ? { value: '', raw_bytes: run.length } : { value: run.toString('base64') };

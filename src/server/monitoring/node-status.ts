@@ -4,13 +4,15 @@ import type { ClientListener } from '../../net/clients/client-listener.js';
 import type { Watches } from '../../driver/watches.js';
 import type { Counters } from '../../common/counters.js';
 import { NO_ALARMS } from '../../app/time/format.js';
+import type { AppSummary } from '../../app/runtime/app-summary.js';
 import type { Application } from '../../app/runtime/application.js';
 import type { Comparison } from '../../app/runtime/divergence/comparison.js';
 import type { AlarmScheduler } from '../../app/time/alarm-scheduler.js';
 import type { Versions } from '../../app/upgrade/versions.js';
 import type { NodeBackup } from '../backup/node-backup.js';
 import type { Calls } from '../../app/calls/calls.js';
-import type { NodeSnapshots } from '../../cluster/snapshots/node-snapshots.js';
+import type { NodeSnapshots, SnapshotStatus } from '../../cluster/snapshots/node-snapshots.js';
+import { totalIoBytes } from '../../process/activity.js';
 import type { MemberList } from '../../cluster/members/member-list.js';
 import type { ReplicationPeers } from '../../cluster/program/node/replication-peers.js';
 import type { Peers } from '../../cluster/members/peers.js';
@@ -81,7 +83,7 @@ export function nodeStatus(state: AgentState, sources: NodeSources): AgentStatus
     lastSeen: (peer) => peers.lastSeen(peer),
     refusal: (peer) => peers.refusal(peer) ?? trust?.refusalOf(peer),
     journal: journalStatus(sources),
-    snapshots: snapshots.status,
+    snapshots: { ...snapshots.status, ...loadProgress(sources.application.summary) },
     reason: whyNotReady(nodeConditions(state, sources), kept)?.text,
     app: sources.application.summary,
     versions: versionLines(list),
@@ -104,6 +106,12 @@ export function nodeStatus(state: AgentState, sources: NodeSources): AgentStatus
     uptime_ms: Math.round(performance.now() - started_ms),
     version: VERSION,
   });
+}
+
+function loadProgress(app: AppSummary): Pick<SnapshotStatus, 'load_io_bytes'> {
+  const pid = 'busy' in app && app.busy === 'loading' ? app.pid : undefined;
+  const load_io_bytes = pid === undefined ? undefined : totalIoBytes(pid);
+  return load_io_bytes === undefined ? {} : { load_io_bytes };
 }
 
 function journalStatus({ journal, snapshots }: NodeSources): AgentStatus['journal'] {

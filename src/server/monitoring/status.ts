@@ -216,7 +216,7 @@ function peerStatus(
 
 /** The part of the status that shows whether a node is catching up. */
 export interface CatchUpStatus extends Pick<AgentStatus, 'app'> {
-  readonly snapshots?: Pick<NonNullable<AgentStatus['snapshots']>, 'coming'> | undefined;
+  readonly snapshots?: Pick<NonNullable<AgentStatus['snapshots']>, 'coming' | 'load_io_bytes'> | undefined;
   readonly kept?: Pick<KeptStatus, 'copy'> | undefined;
   readonly entries: Pick<AgentStatus['entries'], 'chosen' | 'known_chosen_elsewhere'>;
   /** Set if the local application version is not the active one. */

@@ -7,7 +7,7 @@ import type { PendingAction } from '../../../src/core/types/pending-action.js';
 import { readBase } from '../../../src/journal/base.js';
 import type { Journal } from '../../../src/journal/journal.js';
 import { ANY_SNAPSHOT } from '../../../src/net/log/snapshot-stream.js';
-import { NodeSnapshots } from '../../../src/cluster/snapshots/node-snapshots.js';
+import { NodeSnapshots, type Host } from '../../../src/cluster/snapshots/node-snapshots.js';
 import {
   entriesOfSnapshots,
   entryOfName,
@@ -35,7 +35,11 @@ const DUE = 10;
 
 const noop = (): void => undefined;
 
-function open(storage: MemoryStorage, clock = { ms: 0 }): Promise<NodeSnapshots> {
+function open(
+  storage: MemoryStorage,
+  clock = { ms: 0 },
+  copy: Host['copy'] = () => Promise.reject(new Error('no peer has a snapshot')),
+): Promise<NodeSnapshots> {
   let names = 0;
   return NodeSnapshots.open({
     storage,
@@ -43,7 +47,7 @@ function open(storage: MemoryStorage, clock = { ms: 0 }): Promise<NodeSnapshots>
     randomHex: () => String(names++).padStart(8, '0'),
     random: () => 0,
     now_ms: () => clock.ms,
-    copy: () => Promise.reject(new Error('no peer has a snapshot')),
+    copy,
     log: noop,
   });
 }
@@ -139,6 +143,49 @@ describe('a node\'s snapshots (spec.md, "Snapshots")', () => {
     clock.ms += 60_000;
     await node.snapshots.maintain();
     expect(node.first).to.be.above(outgoing.entry);
+  });
+
+  /**
+   * Copies a snapshot of five bytes over connections that each deliver `bytes_per_connection`. Resolves to the
+   * progress in the status after each, and to the entry of the newest snapshot in the end.
+   */
+  async function copyInPieces(bytes_per_connection: readonly number[]): Promise<[unknown[], Entry]> {
+    const sender = await (await follower()).attach();
+    await sender.grow(DUE);
+    const outgoing = (await sender.snapshots.openForPeer(ANY_SNAPSHOT, entry(0)))!;
+    const progress: unknown[] = [];
+    const copy: Host['copy'] = async ({ transfer }) => {
+      const send = (file: 'node' | 'app', offset: number, bytes: Buffer): Promise<unknown> =>
+        transfer.take({ snapshot: outgoing.name, entry: outgoing.entry, file, offset, bytes });
+      const count = bytes_per_connection[progress.length];
+      if (count === undefined) throw new Error('no connection');
+      const { offset = 0 } = transfer.partial ?? {};
+      if (offset === 0) {
+        const bytes = await outgoing.read('node', 0);
+        await send('node', 0, bytes);
+        await send('node', bytes.length, Buffer.alloc(0));
+      }
+      const rest = await outgoing.read('app', offset);
+      if (count > 0) await send('app', offset, rest.subarray(0, count));
+      const { bytes, total_bytes } = receiver.snapshots.status.coming ?? {};
+      progress.push(`${bytes} of ${total_bytes}`);
+      if (count < rest.length) throw new Error('the connection was lost');
+      await send('app', offset + rest.length, Buffer.alloc(0));
+    };
+    const storage = await newDisk();
+    const receiver: Follower = await new Follower(storage, await open(storage, undefined, copy)).attach();
+    receiver.learn(DUE);
+    await receiver.snapshots.copy(entry(DUE)).catch(noop);
+    expect(receiver.snapshots.status.coming).to.equal(null);
+    return [progress, receiver.snapshots.newest];
+  }
+
+  it('resumes a copy after each broken connection, and reports its progress', async () => {
+    expect(await copyInPieces([2, 2, 2])).to.deep.equal([['2 of 5', '4 of 5', '5 of 5'], DUE]);
+  });
+
+  it('tries the next member if a connection adds nothing to the copy', async () => {
+    expect(await copyInPieces([2, 0, 1, 0, 5])).to.deep.equal([['2 of 5', '2 of 5', '1 of 5', '1 of 5'], 0]);
   });
 
   it('gives the application no snapshot from before the start of the log', async () => {

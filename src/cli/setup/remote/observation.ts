@@ -1,6 +1,7 @@
 /** Turns the reports of the nodes into the `ClusterState` on which a rolling restart decides. */
 import type { MemberList, MemberStatus } from '../../../cluster/members/member-list.js';
 import { describeRollout } from '../../../cluster/members/rollout.js';
+import { describeTask, taskOf } from '../../terminal/task.js';
 import { whyNotRunning } from '../readiness.js';
 import type { ClusterState, NodeState, StandbyState } from './rolling-plan.js';
 import { readMembers, readReadiness, type NodeReport, type RemoteNode } from './remote-node.js';
@@ -78,7 +79,9 @@ function hazardIn(list: MemberList | undefined, nodes: readonly RemoteNode[]): s
 export function whyUnready({ unit, is_ready, status }: NodeReport): string | undefined {
   if (is_ready) return undefined;
   if (status === undefined) return whyNotRunning(unit, Infinity) ?? 'The node does not respond.';
-  return `The node is not ready: ${status.reason}.`;
+  const task = taskOf(status);
+  const progress = task === undefined ? '' : ` It is ${describeTask(task)}.`;
+  return `The node is not ready: ${status.reason}.${progress}`;
 }
 
 /** Returns why a node that was just started will not become ready, if that is certain. */

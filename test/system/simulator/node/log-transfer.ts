@@ -7,7 +7,7 @@ import type { StoredEntry } from '../../../../src/core/types/record.js';
 import { textOf } from '../../../../src/core/types/value.js';
 import type { AgentState } from '../../../../src/core/state/state.js';
 import type { LogFetch, LogSink } from '../../../../src/driver/ports.js';
-import { ANY_SNAPSHOT, NEWEST_SNAPSHOT } from '../../../../src/net/log/snapshot-stream.js';
+import { snapshotRequest } from '../../../../src/net/log/snapshot-stream.js';
 import { decodeMessage, encodeMessage } from '../../../../src/wire/codec/codec.js';
 import { templateOf } from '../../../../src/wire/bytes/message-template.js';
 import { RawReader } from '../../../../src/wire/bytes/raw-reader.js';
@@ -129,8 +129,7 @@ export class LogStream implements LogFetch {
       });
     const request = { ...NO_REQUEST, noset: true };
     const { snapshots } = this.sink;
-    const { partial, only = false } = snapshots ?? {};
-    const wanted = snapshots && { snapshot: only ? NEWEST_SNAPSHOT : ANY_SNAPSHOT, ...partial };
+    const wanted = snapshots && snapshotRequest(snapshots);
     const hello = { type: MessageType.ClientApp, request, entry: first, ...wanted };
     end.send(encodeMessage(hello, this.process.machine.address));
     this.#wait(IDLE_TIMEOUT_MS);

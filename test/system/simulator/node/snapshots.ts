@@ -7,6 +7,7 @@ import type { LogFetch } from '../../../../src/driver/ports.js';
 import type { FetchOptions } from '../../../../src/net/log/fetch-log.js';
 import {
   NEWEST_SNAPSHOT,
+  resumeOffset,
   SnapshotStream,
   type OpenSnapshot,
 } from '../../../../src/net/log/snapshot-stream.js';
@@ -110,12 +111,9 @@ export class ProcessSnapshots {
   }
 
   /** Sends a snapshot to a peer that is missing compacted entries, or that requests only a snapshot. */
-  openForPeer(
-    end: StreamEnd,
-    { snapshot: name, entry, offset = 0 }: ClientApp,
-    onSent: (entry: Entry) => void,
-  ): void {
+  openForPeer(end: StreamEnd, request: ClientApp, onSent: (entry: Entry) => void): void {
     const { world } = this.process;
+    const { snapshot: name, entry } = request;
     if (name === undefined) return this.#refuse(end);
     world.stir();
     this.snapshots.openForPeer(name, entry).then(
@@ -123,7 +121,7 @@ export class ProcessSnapshots {
         world.enter(() =>
           this.process.arrive(() => {
             if (opened === undefined || !end.open) return this.#refuse(end);
-            this.#send(end, opened, opened.name === name ? offset : 0, () => {
+            this.#send(end, opened, resumeOffset(request, opened), () => {
               if (name === NEWEST_SNAPSHOT) end.close();
               else onSent(opened.entry);
             });
