@@ -18,7 +18,8 @@
  * Invariants:
  *
  * - Nothing changes until the entry of `activating` is chosen. If a phase fails, the old version resumes, and
- *   the cutover is retried with a backoff.
+ *   the cutover is retried with a backoff. The retry resumes from the snapshot that the members may still be
+ *   fetching. If it fails too, that snapshot may be the cause, so the next attempt saves another.
  * - Clients wait only from `draining` on, under one deadline.
  */
 import { isActiveVersion } from '../../core/types/app-version.js';
@@ -31,6 +32,7 @@ import {
   type CutoverAttempt,
   type CutoverPhase,
   type Transition,
+  type Trial,
   type UpgradeEffect,
   type UpgradeEvent,
   type UpgradeState,
@@ -42,13 +44,17 @@ import { countWitnesses, keepsOwnState, type StandbyReport } from './version-ste
 export const MAX_WAIT_MS = 3_000;
 
 /**
- * The first limit for members to load a large snapshot in the trial and to prestart a process. Clients are
- * served meanwhile, but blocked in the cutover for about as long as loading took. Also the longest backoff.
+ * The first limit for members to load the trial's snapshot and to prestart a process, counted from the last
+ * chunk that this node has sent. Clients are served meanwhile, but blocked in the cutover for about as long as
+ * the trial took. Also the longest backoff.
  */
 const TRIAL_MS = 60_000;
 
 /** The limit doubles after each failed attempt, up to about half an hour, so that a slow application can be upgraded. */
 const MAX_TRIAL_DOUBLINGS = 5;
+
+/** Bounds a trial whose save is slow, or whose snapshot a member fetches again and again. */
+const MAX_TRIAL_MS = TRIAL_MS * 2 ** MAX_TRIAL_DOUBLINGS;
 
 /** The cutover may take this many times as long as the trial. */
 const TOLERANCE = 2;
@@ -59,7 +65,7 @@ export const RETRY_MS = 500;
 const TOO_FEW = 'too few members loaded the snapshot in time';
 const NOT_SAVED = 'the snapshot was not saved in time';
 
-type Trial = CutoverPhase & { readonly name: 'trial' };
+type TrialPhase = CutoverPhase & { readonly name: 'trial' };
 
 /** Begins a cutover to `version`, if it can succeed now. `round` is this leader's. */
 export function beginCutover(state: UpgradeState, view: View, version: string, round: number): Transition {
@@ -78,11 +84,56 @@ export function beginCutover(state: UpgradeState, view: View, version: string, r
   }
   if (unsupported !== undefined) return failCutover(state, view, version, unsupported);
   const source = app.ability === 'can-save' && standbys.every(({ loads }) => loads) ? 'snapshot' : 'log';
-  const trial_ms = TRIAL_MS * 2 ** Math.min(state.failure?.count ?? 0, MAX_TRIAL_DOUBLINGS);
-  const attempt: CutoverAttempt = { ...common, source, until_ms: now_ms + trial_ms };
+  const attempt: CutoverAttempt = { ...common, source, until_ms: now_ms + trialLimit_ms(state) };
   if (source === 'log') return drainCalls(state, attempt);
-  const phase: Trial = { purpose: 'cutover', name: 'trial', step: 'saving', attempt };
+  const resumed = resumeTrial(state, attempt, view);
+  if (resumed !== undefined) return resumed;
+  const phase: TrialPhase = { purpose: 'cutover', name: 'trial', step: 'saving', attempt };
   return transition(state, { phase }, { type: 'save' });
+}
+
+function trialLimit_ms({ failure }: UpgradeState): number {
+  return TRIAL_MS * 2 ** Math.min(failure?.count ?? 0, MAX_TRIAL_DOUBLINGS);
+}
+
+/**
+ * Continues the trial of the failed attempt with the newest snapshot, which the standbys load in any case. The
+ * backoff does not count towards the trial's duration, which limits the pause.
+ */
+function resumeTrial(state: UpgradeState, attempt: CutoverAttempt, view: View): Transition | undefined {
+  const { failure, retry_at_ms } = state;
+  const { saved } = view.app;
+  if (failure?.trial === undefined || failure.version !== attempt.version) return undefined;
+  if (saved < failure.trial.entry || view.now_ms > retry_at_ms + MAX_TRIAL_MS) return undefined;
+  const began_ms = retry_at_ms - failure.trial.ms;
+  const resumed = { ...attempt, began_ms, trial: { entry: saved, ms: 0 }, is_resumed: true };
+  return transition(state, {
+    phase: { purpose: 'cutover', name: 'trial', step: 'loading', attempt: resumed },
+  });
+}
+
+/** The trial that a failure of `phase` leaves to the next attempt, with the time that it has needed so far. */
+function resumableTrial(phase: CutoverPhase, { now_ms }: View): Trial | undefined {
+  const { source, trial, began_ms, until_ms, is_resumed } = phase.attempt;
+  if (source !== 'snapshot' || is_resumed === true) return undefined;
+  if (phase.name === 'trial' && phase.step === 'saving') return undefined;
+  if (phase.name === 'trial' && phase.step === 'loading') return { ...trial, ms: now_ms - began_ms };
+  // The final snapshot has needed more than the whole pause, so the same limit would fail again.
+  const is_too_slow = (phase.name === 'saving' || phase.name === 'distributing') && now_ms >= until_ms;
+  return is_too_slow ? { ...trial, ms: pauseLimit_ms(trial) } : trial;
+}
+
+function pauseLimit_ms(trial: Trial): number {
+  return Math.max(MAX_WAIT_MS, TOLERANCE * trial.ms);
+}
+
+/** A trial blocks no client that its end would release, so it continues while it makes progress. */
+function deadline_ms(state: UpgradeState, phase: CutoverPhase, { chunk_ms }: View): number {
+  const { source, began_ms, until_ms } = phase.attempt;
+  if (phase.name !== 'trial' || source !== 'snapshot') return until_ms;
+  // `StepWatch` ends a save that hangs.
+  const progress_ms = phase.step === 'saving' ? Infinity : chunk_ms + trialLimit_ms(state);
+  return Math.max(until_ms, Math.min(progress_ms, began_ms + MAX_TRIAL_MS));
 }
 
 function beginWithoutActive(state: UpgradeState, view: View, attempt: CutoverAttempt): Transition {
@@ -110,14 +161,15 @@ export function stepCutover(
   view: View,
 ): Transition {
   const { attempt } = phase;
-  const fail = (reason: string): Transition => failCutover(state, view, attempt.version, reason);
+  const fail = (reason: string): Transition =>
+    failCutover(state, view, attempt.version, reason, resumableTrial(phase, view));
   if (phase.name === 'activating' && view.active?.version === attempt.version) {
     return finish(state, phase, view);
   }
   if (view.round !== attempt.round) return fail('this node is no longer the leader');
   if (event.type === 'save-failed') return fail(`the active version cannot save a snapshot: ${event.reason}`);
   const wait = (reason: string): Transition =>
-    view.now_ms < attempt.until_ms ? unchanged(state) : fail(reason);
+    view.now_ms < deadline_ms(state, phase, view) ? unchanged(state) : fail(reason);
   switch (phase.name) {
     case 'trial':
       if (!isPending(view, attempt.version)) return fail('a majority no longer runs that version');
@@ -128,7 +180,8 @@ export function stepCutover(
       return transition(
         state,
         { phase: { purpose: 'cutover', name: 'saving', attempt } },
-        { type: 'save', answers_from: attempt.trial.entry },
+        // The snapshot of a resumed trial may itself be a final one, which lacks the earlier responses.
+        { type: 'save', ...(attempt.is_resumed !== true && { answers_from: attempt.trial.entry }) },
       );
     case 'saving':
       return event.type === 'saved' ? distribute(state, attempt, event.entry) : wait(NOT_SAVED);
@@ -145,7 +198,7 @@ export function stepCutover(
  */
 function stepTrial(
   state: UpgradeState,
-  phase: Trial,
+  phase: TrialPhase,
   event: UpgradeEvent,
   view: View,
   wait: (reason: string) => Transition,
@@ -156,7 +209,8 @@ function stepTrial(
     case 'saving': {
       if (event.type !== 'saved') return wait(NOT_SAVED);
       const trial = { entry: event.entry, ms: 0 };
-      return transition(state, { phase: { ...phase, step: 'loading', attempt: { ...attempt, trial } } });
+      const loading = { ...attempt, trial, until_ms: view.now_ms + trialLimit_ms(state) };
+      return transition(state, { phase: { ...phase, step: 'loading', attempt: loading } });
     }
     case 'loading': {
       const { entry } = attempt.trial;
@@ -176,12 +230,12 @@ function stepTrial(
 
 /** The cutover ends with a change of leader, which would interrupt running calls. */
 function drainCalls(state: UpgradeState, attempt: CutoverAttempt): Transition {
-  const phase: Trial = { purpose: 'cutover', name: 'trial', step: 'calls', attempt };
+  const phase: TrialPhase = { purpose: 'cutover', name: 'trial', step: 'calls', attempt };
   return transition(state, { phase, calls: 'draining' }, { type: 'drain-calls' });
 }
 
 function drainRequests(state: UpgradeState, attempt: CutoverAttempt, { now_ms }: View): Transition {
-  const until_ms = now_ms + Math.max(MAX_WAIT_MS, TOLERANCE * attempt.trial.ms);
+  const until_ms = now_ms + pauseLimit_ms(attempt.trial);
   const phase: CutoverPhase = { purpose: 'cutover', name: 'draining', attempt: { ...attempt, until_ms } };
   return transition(state, { phase }, { type: 'pause', is_final: false });
 }
@@ -228,13 +282,19 @@ function finish(
   return backToServing(state, ...transfer, activated);
 }
 
-function failCutover(state: UpgradeState, view: View, version: string, reason: string): Transition {
+function failCutover(
+  state: UpgradeState,
+  view: View,
+  version: string,
+  reason: string,
+  trial?: Trial,
+): Transition {
   const count = (state.failure?.count ?? 0) + 1;
   // The old version serves clients for longer than the next attempt may block them.
   const backoff_ms = Math.min(TRIAL_MS, MAX_WAIT_MS * 2 ** count);
   const retry_at_ms = view.now_ms + (isActiveVersion(view.active, view.app.version) ? backoff_ms : RETRY_MS);
   const text = `cutover to version ${version} of the application failed: ${reason}`;
-  const failed = { ...state, failure: { version, reason, count }, retry_at_ms };
+  const failed = { ...state, failure: { version, reason, count, trial }, retry_at_ms };
   return backToServing(failed, { type: 'warn', code: 'version-waits', text });
 }
 

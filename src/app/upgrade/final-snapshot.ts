@@ -8,6 +8,12 @@ import type { After } from '../../common/platform.js';
 export const FINAL_SNAPSHOT_MS = 30_000;
 
 /**
+ * How long a stop may exceed that limit while its snapshot is in transit. It then still fits into the 120 s of
+ * the supplied unit. A supervisor that kills it earlier only interrupts the transfer.
+ */
+export const MAX_OVERTIME_MS = 60_000;
+
+/**
  * A snapshot without progress is abandoned after this time, which fits into Docker's default of 10 s for a
  * stop.
  */

@@ -14,7 +14,8 @@
  *
  * Invariants:
  *
- * - A stopping node exits only by the effect `exit`, which follows within the limit of its `stop` event.
+ * - A stopping node exits only by the effect `exit`, which follows within the limit of its `stop` event, or
+ *   within `MAX_OVERTIME_MS` after it while the final snapshot is in transit.
  * - The leader admits no request while it knows that fewer than a majority intend to stay.
  * - A step-down does not end a process that is saving or closing (`retainsProcess`).
  * - Time limits decide only when to give up. That can leave another version waiting for the operator, but
@@ -38,7 +39,7 @@ import {
   type UpgradeState,
   type View,
 } from './state.js';
-import { exit, EXITED, stepStop, stopAfterClose } from './stop.js';
+import { exit, EXITED, hasOvertime, stepStop, stopAfterClose } from './stop.js';
 import { nextVersionStep } from './version-step.js';
 import { beginUnifying, firstName, stepUnifying } from './first-version.js';
 
@@ -49,7 +50,7 @@ export function step(state: UpgradeState, event: UpgradeEvent, view: View): Tran
   if (event.type === 'calls-drained') {
     return state.calls === 'draining' ? transition(state, { calls: 'drained' }) : unchanged(state);
   }
-  if (stop !== undefined && view.now_ms >= stop.until_ms) {
+  if (stop !== undefined && view.now_ms >= stop.until_ms && !hasOvertime(state, stop, view)) {
     if (!['draining', 'rewinding', 'saving'].includes(phase.name)) return exit(state);
     return transition(state, { phase: EXITED }, notSaved('the time limit has passed'), { type: 'exit' });
   }

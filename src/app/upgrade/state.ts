@@ -61,6 +61,8 @@ export interface View {
   /** Whether the effect `pause` is still waiting for the backup. */
   readonly is_pausing: boolean;
   readonly is_transferring: boolean;
+  /** When this node last sent or fetched a chunk of a snapshot. */
+  readonly chunk_ms: number;
   readonly committed: Entry;
   readonly active: ActiveVersion | undefined;
   /** Why the log cannot record a version change; undefined if it can. */
@@ -110,7 +112,7 @@ export interface Crash {
   readonly is_within_skip?: boolean;
 }
 
-/** One attempt to activate `version`. It fails at `until_ms`, or when the term of `round` ends. */
+/** One attempt to activate `version`. It fails at `until_ms`, which a trial extends, or when the term of `round` ends. */
 export interface CutoverAttempt {
   readonly version: string;
   readonly round: number;
@@ -121,8 +123,24 @@ export interface CutoverAttempt {
    * the new version itself, whatever that has loaded.
    */
   readonly source: 'snapshot' | 'log' | 'standby';
-  /** The snapshot of the trial, and the time that saving and loading it took. */
-  readonly trial: { readonly entry: Entry; readonly ms: number };
+  readonly trial: Trial;
+  /** Whether its trial uses a snapshot of the previous attempt. */
+  readonly is_resumed?: boolean;
+}
+
+/** The snapshot of a trial, and the time that saving and loading it took. */
+export interface Trial {
+  readonly entry: Entry;
+  readonly ms: number;
+}
+
+export interface CutoverFailure {
+  readonly version: string;
+  readonly reason: string;
+  /** The number of consecutive failures. */
+  readonly count: number;
+  /** The trial that the next attempt may resume. */
+  readonly trial?: Trial | undefined;
 }
 
 export type CutoverPhase = { readonly purpose: 'cutover'; readonly attempt: CutoverAttempt } & (
@@ -187,7 +205,7 @@ export type Phase =
 /** The progress of this node's orderly stop. */
 export interface Stop {
   readonly began_ms: number;
-  /** The node exits at this time, whatever is left to do. */
+  /** The node exits at this time, whatever is left to do, unless the final snapshot is in transit (`hasOvertime`). */
   readonly until_ms: number;
   /** Set for Done, which neither waits for the running calls nor transfers leadership. */
   readonly is_prompt: boolean;
@@ -206,8 +224,8 @@ export interface UpgradeState {
   readonly calls: 'running' | 'draining' | 'drained';
   /** This node's copy of another node's close, by the length of the closed log. */
   readonly copy: { readonly end: Entry; readonly is_over: boolean } | undefined;
-  /** The last failed cutover, and the number of consecutive failures, while a majority runs that version. */
-  readonly failure: { readonly version: string; readonly reason: string; readonly count: number } | undefined;
+  /** The last failed cutover, while a majority runs that version. */
+  readonly failure: CutoverFailure | undefined;
   readonly retry_at_ms: number;
   /** The last entry before which a crash snapshot was saved or failed. */
   readonly crash_entry: Entry | undefined;

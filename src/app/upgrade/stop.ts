@@ -12,6 +12,7 @@
  */
 import { isActiveVersion } from '../../core/types/app-version.js';
 import { beginClose, hasQuorum, isServiceEnding, staying } from './close.js';
+import { MAX_OVERTIME_MS } from './final-snapshot.js';
 import {
   transition,
   unchanged,
@@ -28,10 +29,25 @@ const REPLY_MS = 1_500;
 /** How long a follower waits at least for a close to begin, which may need an election first. */
 const CLOSE_BEGIN_MS = 3_000;
 
+/** After its last chunk, the receiver still flushes and verifies a snapshot. */
+const TRANSFER_STALL_MS = 15_000;
+
 export const EXITED = { purpose: 'none', name: 'exited' } as const;
 
 export function exit(state: UpgradeState): Transition {
   return transition(state, { phase: EXITED }, { type: 'exit' });
+}
+
+/**
+ * Whether a stop continues after its limit, because the final snapshot is still being sent or fetched. A copy
+ * that is abandoned begins again after the restart, while the service is down.
+ */
+export function hasOvertime({ phase, copy }: UpgradeState, { until_ms }: Stop, view: View): boolean {
+  const is_sending = phase.purpose === 'stop' && phase.name === 'distributing';
+  const is_progressing = view.now_ms < view.chunk_ms + TRANSFER_STALL_MS;
+  return (
+    (is_sending || copy?.is_over === false) && is_progressing && view.now_ms < until_ms + MAX_OVERTIME_MS
+  );
 }
 
 /** The next step of a stopping node that is not closing. */

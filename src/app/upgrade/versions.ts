@@ -99,7 +99,7 @@ export interface VersionsOptions extends Omit<UpgradeRunnerOptions, 'view' | 'co
     Partial<Pick<Application, 'shared_files'>>;
   readonly snapshots: UpgradeRunnerOptions['snapshots'] &
     InspectedSnapshots &
-    Pick<NodeSnapshots, 'kept' | 'copy'>;
+    Pick<NodeSnapshots, 'kept' | 'copy' | 'transferred_ms'>;
   readonly peers: Pick<
     Peers,
     'peerState' | 'isConnected' | 'greetAll' | 'whyNotAll' | 'greeting_count' | 'command'
@@ -244,6 +244,7 @@ export class Versions {
       inherited: proposer.term === undefined ? 0 : proposer.term.gap + proposer.term.inherited.length,
       is_pausing: this.#runner.is_pausing,
       is_transferring: handover.is_in_progress,
+      chunk_ms: snapshots.transferred_ms,
       committed: learner.committed,
       active: learner.active_version,
       unsupported: whyVersionsUnsupported(state, peers),

@@ -13,7 +13,7 @@ import { blockedLines } from './cluster-remedies.js';
 import { Exit, isPermanent } from '../terminal/failure.js';
 import type { Progress } from '../terminal/progress-text.js';
 import type { NodeReport } from './supervised.js';
-import { FINAL_SNAPSHOT_MS } from '../../app/upgrade/final-snapshot.js';
+import { FINAL_SNAPSHOT_MS, MAX_OVERTIME_MS } from '../../app/upgrade/final-snapshot.js';
 
 /** Bounds of the exponential restart backoff. */
 const RESTART_MIN_MS = 500;
@@ -23,7 +23,7 @@ const RESTART_MAX_MS = 10_000;
 const STEADY_MS = 10_000;
 
 /** Time until SIGKILL. It exceeds the combined shutdown timeouts for clients, application and journal. */
-const STOP_GRACE_MS = 10_000 + FINAL_SNAPSHOT_MS;
+const STOP_GRACE_MS = 10_000 + FINAL_SNAPSHOT_MS + MAX_OVERTIME_MS;
 
 export interface ClusterOptions {
   readonly plans: readonly NodePlan[];

@@ -5,7 +5,7 @@ import { proxySettings, type ProxyFlags } from '../arguments/proxy-flags.js';
 import { programStop_ms } from '../arguments/supervision-flags.js';
 import { Exit } from '../terminal/failure.js';
 import type { Progress } from '../terminal/progress-text.js';
-import { FINAL_SNAPSHOT_MS } from '../../app/upgrade/final-snapshot.js';
+import { FINAL_SNAPSHOT_MS, MAX_OVERTIME_MS } from '../../app/upgrade/final-snapshot.js';
 
 export interface VersionReport {
   readonly is_active: boolean;
@@ -63,7 +63,7 @@ export function asReport(message: unknown): NodeReport | undefined {
 }
 
 /** Shutdown timeout of an orphaned node, which has no parent to kill it if it hangs. */
-const ORPHAN_GRACE_MS = 10_000 + FINAL_SNAPSHOT_MS;
+const ORPHAN_GRACE_MS = 10_000 + FINAL_SNAPSHOT_MS + MAX_OVERTIME_MS;
 
 /** What a node with a proxy may wait for its switchover and its peers, besides the proxy's own timeouts. */
 const SWITCHOVER_GRACE_MS = 15_000;

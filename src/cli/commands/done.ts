@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { FINAL_SNAPSHOT_MS } from '../../app/upgrade/final-snapshot.js';
+import { FINAL_SNAPSHOT_MS, MAX_OVERTIME_MS } from '../../app/upgrade/final-snapshot.js';
 import { MessageType } from '../../core/types/message.js';
 import { formatAddress, type Address } from '../../index.js';
 import { readCredentials, type Credentials } from '../../keys/credentials.js';
@@ -24,7 +24,7 @@ Run this command on the node's own machine, unless the node was started with --a
 Exit codes: 0 all nodes are stopping, 1 a node rejected the request or was unreachable.`;
 
 /** A node waits for its final snapshot, and then several seconds for its application and clients. */
-const DEFAULT_TIMEOUT_MS = FINAL_SNAPSHOT_MS + 10_000;
+const DEFAULT_TIMEOUT_MS = FINAL_SNAPSHOT_MS + MAX_OVERTIME_MS + 10_000;
 
 /** An Error takes a few hundred bytes. The limit guards against a server that is not a node. */
 const MAX_LINE_BYTES = 64 * 1024;

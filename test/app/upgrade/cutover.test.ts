@@ -20,6 +20,9 @@ class Harness {
   /** Saves the application's state. By default it completes immediately. */
   save = (committed: Entry): Promise<Entry> => Promise.resolve(committed);
   #now_ms = 0;
+  #chunk_ms = -Infinity;
+  /** The entry of the newest snapshot. */
+  #saved = entry(0);
   #timers: { readonly at_ms: number; readonly run: () => void }[] = [];
   /** The first entry whose responses each saved snapshot includes. */
   readonly answers_from: (number | undefined)[] = [];
@@ -46,9 +49,10 @@ class Harness {
       },
       snapshots: {
         newest: entry(0),
-        saveNow: (answers_from) => {
+        saveNow: async (answers_from) => {
           this.answers_from.push(answers_from);
-          return this.save(state.learner.committed);
+          this.#saved = await this.save(state.learner.committed);
+          return this.#saved;
         },
         saveBefore: () => Promise.resolve(),
       },
@@ -93,6 +97,7 @@ class Harness {
       ...{ is_quiesced: isQuiesced(state), is_pausing: false, is_transferring: false },
       ...{ closes: true, is_everywhere: true },
       inherited: 0,
+      chunk_ms: this.#chunk_ms,
       can_name: true,
       has_versions: true,
       app: {
@@ -101,7 +106,7 @@ class Harness {
         is_stopped: false,
         is_replaced: false,
         ...{ version: 'old', is_confirmed: this.is_confirmed, ability, applied: committed },
-        ...{ saved: entry(0), is_small: true, may_activate: false, crash: undefined },
+        ...{ saved: this.#saved, is_small: true, may_activate: false, crash: undefined },
       },
     };
   }
@@ -115,6 +120,14 @@ class Harness {
     for (const timer of this.#timers.filter(({ at_ms }) => at_ms <= this.#now_ms)) timer.run();
     this.#runner.poll();
     await new Promise((resolve) => setImmediate(resolve));
+  }
+
+  /** Sends a chunk of a snapshot every ten seconds. */
+  async sendFor(ms: number): Promise<void> {
+    for (let passed_ms = 0; passed_ms < ms; passed_ms += 10_000) {
+      this.#chunk_ms = this.#now_ms + 10_000;
+      await this.pass(10_000);
+    }
   }
 
   /** Commits and responds to `times` more requests. */
@@ -172,6 +185,93 @@ async function takeOver(): Promise<(string | undefined)[]> {
     await harness.receiveReports(loaded, loaded),
   ];
 }
+
+const FRESH = { is_fresh: true };
+
+function loadedAt(at: number): Partial<StandbyReport> {
+  return { state: entry(at), agreed: entry(at) };
+}
+
+/** A leader that has just begun a trial, whose snapshot is that of entry 2. */
+async function inTrial(save?: Harness['save']): Promise<Harness> {
+  const harness = new Harness();
+  if (save !== undefined) harness.save = save;
+  await harness.receiveReports(undefined, undefined);
+  await harness.receiveReports({}, {});
+  return harness;
+}
+
+describe('a cutover of a large state', () => {
+  it('continues its trial while it sends the snapshot, and fails a minute after the last chunk', async () => {
+    const harness = await inTrial();
+    await harness.sendFor(600_000);
+    await harness.pass(59_000);
+    expect(harness.failure).to.equal(undefined);
+    await harness.pass(1_000);
+    expect(harness.failure).to.equal('too few members loaded the snapshot in time');
+  });
+
+  it('reports a failure if the snapshot is fetched without end', async () => {
+    const harness = await inTrial();
+    await harness.sendFor(1_920_000);
+    expect(harness.failure).to.equal('too few members loaded the snapshot in time');
+  });
+
+  it('gives the members the whole limit after a slow save', async () => {
+    let finish = (): void => undefined;
+    const harness = await inTrial((at) => new Promise((resolve) => (finish = () => resolve(at))));
+    await harness.pass(300_000);
+    finish();
+    await harness.pass(0);
+    await harness.pass(59_000);
+    expect([harness.failure, harness.answers_from]).to.deep.equal([undefined, [undefined]]);
+  });
+
+  it('resumes a failed trial without another save, and allows the pause for all of its time', async () => {
+    const harness = await inTrial();
+    await harness.pass(60_000);
+    harness.respond(1);
+    await harness.pass(6_000);
+    await harness.pass(40_000);
+    await harness.receiveReports(loadedAt(2), loadedAt(2));
+    expect(harness.answers_from, 'the saves').to.have.lengthOf(1);
+    await harness.receiveReports(FRESH, FRESH);
+    await harness.pass(199_000);
+    expect(harness.takesRequests).to.equal(false);
+    expect(await harness.receiveReports(loadedAt(3), loadedAt(3))).to.equal('new');
+  });
+
+  it('does not pause again until the members have loaded the final snapshot of a failed attempt', async () => {
+    const harness = await inTrial();
+    await harness.receiveReports(loadedAt(2), loadedAt(2));
+    harness.respond(1);
+    await harness.receiveReports(FRESH, FRESH);
+    await harness.pass(3_000);
+    await harness.receiveReports(loadedAt(2), loadedAt(2));
+    await harness.pass(6_000);
+    await harness.receiveReports(FRESH, FRESH);
+    expect([harness.takesRequests, harness.answers_from]).to.deep.equal([true, [undefined, 2]]);
+    await harness.receiveReports(loadedAt(3), loadedAt(3));
+    await harness.receiveReports(FRESH, FRESH);
+    expect(harness.answers_from, 'the next final snapshot has all responses').to.deep.equal([
+      undefined,
+      2,
+      undefined,
+    ]);
+    await harness.pass(5_999);
+    expect(harness.takesRequests, 'the pause may last twice as long').to.equal(false);
+    await harness.pass(1);
+    expect(harness.takesRequests).to.equal(true);
+  });
+
+  it('saves again if the resumed trial fails too', async () => {
+    const harness = await inTrial();
+    for (const ms of [60_000, 6_000, 120_000]) await harness.pass(ms);
+    expect(harness.answers_from).to.have.lengthOf(1);
+    await harness.pass(12_000);
+    expect(harness.answers_from).to.have.lengthOf(2);
+  });
+});
 
 describe('the cutover to another version', () => {
   it('gives the trial twice as long after each failure, so that a large state is eventually loaded', () => {

@@ -80,7 +80,7 @@ class Harness {
         reload: () => this.reloads++,
       },
       snapshots: {
-        ...{ kept: this.kept, newest: entry(0), state_bytes: 0, can_save: false },
+        ...{ kept: this.kept, newest: entry(0), state_bytes: 0, can_save: false, transferred_ms: -Infinity },
         copy: () => Promise.resolve(),
         saveNow: () => Promise.resolve(entry(0)),
         saveBefore: () => Promise.resolve(),

@@ -142,6 +142,7 @@ export function viewOf(cluster: Cluster, setting: Setting, self: number, now_ms 
     round: leads ? round : undefined,
     knows_version: true,
     is_pausing: false,
+    chunk_ms: -Infinity,
     is_transferring: leads && successor >= 0,
     is_quiesced: leads && is_paused && admitted === answered,
     committed: entry(answered),
