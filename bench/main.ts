@@ -76,7 +76,7 @@ const program = new Command('bench')
   .option('--full', 'more and longer rounds, 50 failovers')
   .option('--rounds <number>', 'rounds per measurement, overriding --quick and --full', roundsOf)
   .option('--gb <sizes>', 'sizes for large-directory, separated by commas', sizesOf)
-  .option('--mb <sizes>', 'sizes for programs, separated by commas', sizesOf)
+  .option('--mb <sizes>', 'sizes for programs and large-state, separated by commas', sizesOf)
   .option('--program <names>', 'lived-in programs to measure, separated by commas', programsOf)
   .option('--against <dir>', 'another built checkout to compare with', scriptOf)
   .option(
@@ -135,7 +135,7 @@ const rounds = flags.rounds === undefined ? {} : { rounds: flags.rounds, paired_
 
 try {
   const path = await runBench({
-    scale: { ...scale, directory, programs, ...rounds },
+    scale: { ...scale, directory, programs, state_mb: flags.mb ?? scale.state_mb, ...rounds },
     only: flags.only,
     peers: flags.peer,
     against: flags.against,

@@ -137,13 +137,13 @@ export class BenchNode {
     this.#child?.kill('SIGKILL');
   }
 
-  /** Sends a signal and waits for the exit. */
-  async end(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
+  /** Sends a signal and waits for the exit. Sends SIGKILL after `timeout_ms`. */
+  async end(signal: 'SIGTERM' | 'SIGKILL', timeout_ms = STOP_TIMEOUT_MS): Promise<void> {
     const child = this.#child;
     if (child === undefined) return;
     const gone = once(child, 'exit');
     child.kill(signal);
-    const timer = setTimeout(() => child.kill('SIGKILL'), STOP_TIMEOUT_MS);
+    const timer = setTimeout(() => child.kill('SIGKILL'), timeout_ms);
     await gone;
     clearTimeout(timer);
   }

@@ -21,6 +21,7 @@ import { keptDirectory } from './measures/kept-directory.js';
 import { keptLarge } from './measures/kept-large.js';
 import { kept, keptDistance, keptHttp } from './measures/kept.js';
 import { largeDirectory } from './measures/large-directory.js';
+import { largeState } from './measures/large-state.js';
 import { overload } from './measures/overload.js';
 import { checkouts, proxyModes } from './measures/paired.js';
 import { peers } from './measures/peers.js';
@@ -59,6 +60,7 @@ const MEASURES: readonly Measure[] = [
   keptDirectory,
   bulk,
   largeDirectory,
+  largeState,
   core,
 ];
 

@@ -26,6 +26,8 @@ export interface Scale {
   readonly transaction_mb: number;
   /** Durations of each idle period, of the wait for freed space, and of the writes with a backup. */
   readonly footprint: { readonly idle_ms: number; readonly reclaim_ms: number; readonly backup_ms: number };
+  /** Sizes of the application's database in the `large-state` measurement. */
+  readonly state_mb: readonly number[];
   /** The lived-in programs, and the sizes of their data. */
   readonly programs: { readonly names: readonly string[]; readonly mb: readonly number[] };
   /** Sizes of the replicated directory, in ascending order, and of the upload into it. */
@@ -54,6 +56,7 @@ export const TINY: Scale = {
   core_requests: 500,
   transaction_mb: 3,
   footprint: { idle_ms: 1_000, reclaim_ms: 1_000, backup_ms: 3_000 },
+  state_mb: [8],
   programs: { names: LIVED_IN_NAMES, mb: [1] },
   directory: { files: [10, 100], mb: [1, 3], upload_mb: 3, large_gb: [0.002] },
 };
@@ -74,6 +77,7 @@ export const QUICK: Scale = {
   core_requests: 50_000,
   transaction_mb: 50,
   footprint: { idle_ms: 5_000, reclaim_ms: 10_000, backup_ms: 10_000 },
+  state_mb: [20],
   programs: { names: LIVED_IN_NAMES, mb: [30] },
   directory: { files: [100, 10_000], mb: [10, 100], upload_mb: 50, large_gb: [0.1] },
 };
@@ -93,6 +97,7 @@ export const USUAL: Scale = {
   core_requests: 200_000,
   transaction_mb: 200,
   footprint: { idle_ms: 30_000, reclaim_ms: 90_000, backup_ms: 240_000 },
+  state_mb: [100],
   programs: { names: LIVED_IN_NAMES, mb: [30, 300] },
   directory: { files: [100, 100_000], mb: [100, 1_000], upload_mb: 200, large_gb: [0.1, 1] },
 };
@@ -112,6 +117,7 @@ export const FULL: Scale = {
   core_requests: 500_000,
   transaction_mb: 1_000,
   footprint: { idle_ms: 600_000, reclaim_ms: 300_000, backup_ms: 900_000 },
+  state_mb: [100, 2_000],
   programs: { names: LIVED_IN_NAMES, mb: [30, 300] },
   directory: { files: [100, 100_000], mb: [100, 10_000], upload_mb: 200, large_gb: [1, 10] },
 };

@@ -179,6 +179,12 @@ describe('bench', function () {
     expect(text.match(/^\| 0\.002 \| [a-z ]+ \| [\d,.]*[1-9]/gm), text).to.have.length(8);
   });
 
+  itSlow('takes an application with a database through every event, and finds its copies equal', async () => {
+    const text = await report({ only: ['large-state'] });
+    expect(text).to.contain('final states | equal and complete |');
+    expect(text).to.match(/transfer, MB\/s \| \d/);
+  });
+
   itSlow('reports the cost of a backup, which uploads nothing while idle', async () => {
     const text = await report({ only: ['backup', 'backup-memory'] });
     expect(text).to.match(/cost, % .*\n.*(\n\| [^|]+(\| -?[\d,.]+ [^|]*){3}\|){2}/);
