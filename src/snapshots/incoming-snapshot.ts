@@ -14,8 +14,8 @@ import {
 } from './files.js';
 
 /**
- * The application file is flushed each time this much has been received. After a crash only this many
- * trailing bytes can be torn, so only they are verified.
+ * The most of the application file that is written but not flushed. After a crash only this many trailing
+ * bytes can be torn, so only they are verified. A flush begins at half of it, while the transfer continues.
  */
 export const UNFLUSHED_BYTES = 64 * 1024 * 1024;
 
@@ -32,6 +32,8 @@ export class IncomingSnapshot {
   #at: ReceivePosition = { file: 'node', offset: 0 };
   /** Bytes of the application file known to be on disk. */
   #flushed = 0;
+  /** The flush that runs beside the writes. It stays set if it fails. */
+  #flushing: Promise<void> | undefined;
   #total_bytes: number | undefined;
 
   constructor(
@@ -102,16 +104,28 @@ export class IncomingSnapshot {
     const { file, offset } = this.#at;
     this.#file ??= await this.#open();
     const end = offset + bytes.length;
-    if (file === 'app' && end - this.#flushed > this.unflushed_bytes) {
-      await this.#flush(this.#file);
-      // The flushed bytes are useless if a crash loses the directory entries.
-      await this.storage.syncDirectory(snapshotsPath(this.directory));
-      this.#flushed = offset;
-    }
+    const exceeds = (max_bytes: number): boolean => file === 'app' && end - this.#flushed > max_bytes;
+    while (exceeds(this.unflushed_bytes) && this.#flushed < offset) await this.#flushWritten(this.#file);
     await writeFully(this.#file, bytes, offset).catch((error: unknown) => {
       throw new Error(`${this.#path} can't be written: ${describeError(error)}`, { cause: error });
     });
     this.#at = { file, offset: end };
+    // The next caller that awaits this flush gets its failure.
+    if (exceeds(this.unflushed_bytes / 2)) this.#flushWritten(this.#file).catch(() => undefined);
+  }
+
+  /** Starts to flush the bytes written so far, unless a flush is running. */
+  #flushWritten(app: StorageFile): Promise<void> {
+    const { offset } = this.#at;
+    const flush = async (): Promise<void> => {
+      await this.#flush(app);
+      // The flushed bytes are useless if a crash loses the directory entries.
+      await this.storage.syncDirectory(snapshotsPath(this.directory));
+      this.#flushed = offset;
+      this.#flushing = undefined;
+    };
+    this.#flushing ??= flush();
+    return this.#flushing;
   }
 
   /**
@@ -133,6 +147,7 @@ export class IncomingSnapshot {
    */
   async #end(): Promise<boolean> {
     this.#file ??= await this.#open();
+    await this.#flushing;
     if (this.#at.file === 'app') await this.#flush(this.#file);
     await this.close();
     if (this.#at.file === 'app') return true;
@@ -160,6 +175,11 @@ export class IncomingSnapshot {
   async close(): Promise<void> {
     const file = this.#file;
     this.#file = undefined;
-    await file?.close();
+    try {
+      // Another flush could succeed without writing the bytes, so no later incarnation may resume this file.
+      await this.#flushing?.catch(() => removeIfExists(this.storage, this.app_file));
+    } finally {
+      await file?.close();
+    }
   }
 }

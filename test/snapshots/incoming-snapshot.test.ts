@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises';
 import { expect } from 'chai';
 import { entry } from '../../src/core/types/ids.js';
 import { IncomingSnapshot } from '../../src/snapshots/incoming-snapshot.js';
@@ -94,6 +95,51 @@ describe('an incoming snapshot', () => {
     expect(Math.max(...found), 'bytes that survive a late crash').to.be.at.least(
       STATE.length - UNFLUSHED_BYTES,
     );
+  });
+
+  /** Receives the node file, and calls `before` for each later flush of the application file. */
+  async function afterNodeFile(before: () => Promise<void>): Promise<[IncomingSnapshot, MemoryStorage]> {
+    const { name, node } = await sent();
+    const storage = await emptyDisk();
+    const arrival = new IncomingSnapshot(storage, DIRECTORY, name, 3 * PART_BYTES);
+    await arrival.take('node', 0, node);
+    await arrival.take('node', node.length, Buffer.alloc(0));
+    const open = storage.open.bind(storage);
+    storage.open = async (path, mode) => {
+      const file = await open(path, mode);
+      const sync = file.sync.bind(file);
+      if (path === arrival.app_file) file.sync = () => before().then(sync);
+      return file;
+    };
+    return [arrival, storage];
+  }
+
+  function takePart(arrival: IncomingSnapshot, part: number): Promise<boolean> {
+    return arrival.take('app', part * PART_BYTES, STATE.subarray(part * PART_BYTES, (part + 1) * PART_BYTES));
+  }
+
+  it('is written during a flush, up to the limit of unflushed bytes', async () => {
+    let finish = (): void => undefined;
+    const flushed = new Promise<void>((resolve) => (finish = resolve));
+    const [arrival] = await afterNodeFile(() => flushed);
+    for (const part of [0, 1, 2]) await takePart(arrival, part);
+    const fourth = takePart(arrival, 3);
+    for (let turn = 0; turn < 20; turn++) await setImmediate();
+    expect(arrival.app_bytes).to.equal(3 * PART_BYTES);
+    finish();
+    await fourth;
+    expect(arrival.app_bytes).to.equal(4 * PART_BYTES);
+  });
+
+  it('is neither completed nor resumed after a failed flush, although the next would succeed', async () => {
+    let flushes = 0;
+    const [arrival, storage] = await afterNodeFile(() =>
+      ++flushes === 1 ? Promise.reject(new Error('EIO')) : Promise.resolve(),
+    );
+    for (const part of [0, 1]) await takePart(arrival, part);
+    expect(await arrival.take('app', 2 * PART_BYTES, Buffer.alloc(0)).catch(String)).to.equal('Error: EIO');
+    await arrival.close();
+    expect(await arrivalOn(storage, arrival.name).find()).to.equal(false);
   });
 
   it('ignores a duplicate part, and rejects a part after a gap', async () => {
