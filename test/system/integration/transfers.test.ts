@@ -17,8 +17,8 @@ const ON_TERMINAL = [
 
 const MIB = 2 ** 20;
 
-/** Large enough for the transfer to be interrupted at the rate of a node under load. */
-const STATE_BYTES = 48 * MIB;
+/** Large enough for the transfer to be interrupted twice, at several hundred MB/s. */
+const STATE_BYTES = 512 * MIB;
 
 const CONCURRENT_REQUESTS = 20;
 
@@ -80,19 +80,23 @@ describe('integration: snapshot transfers to a lagging node', function () {
       const { leader, followers } = await all.roles();
       const [away, other] = followers as [TestNode, TestNode];
       await away.kill();
-      await logUntil(all, () => countOf(other, 'snapshot') === 1);
+      // The log is not compacted up to the first snapshot, which every node saves.
+      await logUntil(
+        all,
+        () => countOf(other, 'snapshot') === 2 && countOf(leader, 'snapshot-received') === 1,
+      );
       await all.client().request(`grow ${STATE_BYTES}`);
       // The leader copies the large snapshot from the follower, unless the log grows too much in the meantime.
       await logUntil(all, async () => {
         const { app } = (await other.status()) ?? {};
         return (
-          (app !== undefined && 'busy' in app && app.busy === 'saving') || countOf(other, 'snapshot') > 1
+          (app !== undefined && 'busy' in app && app.busy === 'saving') || countOf(other, 'snapshot') > 2
         );
       });
       await other.process.logged('journal-compacted');
       await logUntil(all, () => countOf(leader, 'snapshot-coming') > 1);
       await leader.process.logged('journal-compacted');
-      expect(countOf(leader, 'snapshot'), 'snapshots saved by the leader').to.equal(0);
+      expect(countOf(leader, 'snapshot'), 'snapshots saved by the leader').to.equal(1);
 
       await other.kill();
       await away.start();
