@@ -121,8 +121,14 @@ describe('an incoming snapshot', () => {
   it('is written during a flush, up to the limit of unflushed bytes', async () => {
     let finish = (): void => undefined;
     const flushed = new Promise<void>((resolve) => (finish = resolve));
-    const [arrival] = await afterNodeFile(() => flushed);
+    let flushes = 0;
+    const [arrival] = await afterNodeFile(() => {
+      flushes++;
+      return flushed;
+    });
     for (const part of [0, 1, 2]) await takePart(arrival, part);
+    await setImmediate();
+    expect(flushes, 'flushes that have begun').to.equal(1);
     const fourth = takePart(arrival, 3);
     for (let turn = 0; turn < 20; turn++) await setImmediate();
     expect(arrival.app_bytes).to.equal(3 * PART_BYTES);
