@@ -45,7 +45,7 @@ import { Watches } from '../driver/watches.js';
 import { saveListenAddress } from '../journal/identity.js';
 import { disk } from '../journal/storage.js';
 import { hasAnswered, queryDigests, queryResponse } from '../net/agents/queries.js';
-import { newAgentSocket, type AgentSocket } from '../net/agents/agent-socket.js';
+import { AgentSocket } from '../net/agents/agent-socket.js';
 import type { ClientListener } from '../net/clients/client-listener.js';
 import { AttachmentServer } from '../net/log/attachment-server.js';
 import { Counters } from '../common/counters.js';
@@ -342,7 +342,7 @@ export class Node implements StatusSource {
 
   #newSocket(): AgentSocket {
     const { state, identity, security, clock, log } = this.#recovered;
-    return newAgentSocket({
+    return new AgentSocket({
       self: state.config.self,
       agents: identity.agents,
       address: security.here,

@@ -14,7 +14,8 @@ import {
   type Heartbeat,
   type PeerMessage,
 } from '../../src/core/types/message.js';
-import { newAgentSocket, type AgentSocket, type DropCode } from '../../src/net/agents/agent-socket.js';
+import { AgentSocket } from '../../src/net/agents/agent-socket.js';
+import type { DropCode } from '../../src/net/agents/agent-transport.js';
 import {
   EVIDENCE_LIFETIME_MS,
   EVIDENCE_REFRESH_MS,
@@ -64,7 +65,7 @@ describe('net: UDP between agents', () => {
     const greetings: Node['greetings'] = new Inbox('greetings');
     const drops: Node['drops'] = new Inbox('drops');
     const dones: Node['dones'] = new Inbox('Dones');
-    const socket = newAgentSocket({
+    const socket = new AgentSocket({
       self: index,
       agents,
       onMessage: (from, message) => messages.push({ from, message }),

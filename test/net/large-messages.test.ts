@@ -6,7 +6,8 @@ import type { Address } from '../../src/core/types/address.js';
 import { agentIndex, type AgentIndex } from '../../src/core/types/ids.js';
 import { MAX_LARGE_VALUE_COST, MAX_MESSAGE_BYTES } from '../../src/core/types/limits.js';
 import { MessageType, type PeerMessage } from '../../src/core/types/message.js';
-import { newAgentSocket, type AgentSocket, type DropCode } from '../../src/net/agents/agent-socket.js';
+import { AgentSocket } from '../../src/net/agents/agent-socket.js';
+import type { DropCode } from '../../src/net/agents/agent-transport.js';
 import { openClientListener, type ClientListener } from '../../src/net/clients/client-listener.js';
 import { encodeMessage } from '../../src/wire/codec/codec.js';
 import { acceptRequest, decree } from '../support/make.js';
@@ -46,7 +47,7 @@ describe('net: messages larger than a frame', () => {
     const closed = new Inbox<unknown>('closed connections');
     const clock = new ManualClock();
     const { log, lines } = recordingLog();
-    const socket = newAgentSocket({
+    const socket = new AgentSocket({
       self: index,
       agents,
       onMessage: (from, message) => messages.push({ from, message }),

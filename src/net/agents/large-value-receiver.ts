@@ -1,11 +1,10 @@
-import type { Socket } from 'node:net';
-
 import type { Address } from '../../core/types/address.js';
 import { MAX_MESSAGE_BYTES } from '../../core/types/limits.js';
 import { MessageType } from '../../core/types/message.js';
 import { encodeMessage } from '../../wire/codec/codec.js';
-import { connectTo, onceConnected, signatureOf, type LocalEndpoint } from '../common/hosts.js';
+import { signatureOf, type LocalEndpoint } from '../common/hosts.js';
 import { WIDE_BYTES } from '../../wire/bytes/datagram.js';
+import type { OutgoingConnection, TransportPlatform } from './transport-platform.js';
 
 /** Timeout for the first data on a connection. After it, another ticket is accepted. */
 const CONNECT_TIMEOUT_MS = 3_000;
@@ -13,15 +12,13 @@ const CONNECT_TIMEOUT_MS = 3_000;
 /** Delay before received data is acknowledged. */
 const PROOF_DELAY_MS = 100;
 
-/** TCP keepalive detects vanished peers and keeps middleboxes from dropping idle connections. */
-const KEEP_ALIVE_MS = 30_000;
-
 const NEWLINE = 0x0a;
 
 export interface LargeValueReceiverOptions {
-  /** The sender in outgoing messages and the local address of the connection. */
+  /** The sender in outgoing messages. */
   readonly self: LocalEndpoint;
   readonly peer: Address;
+  readonly platform: Pick<TransportPlatform, 'connect' | 'after'>;
   /** Receives complete messages in datagram format. */
   readonly onMessages: (bytes: Buffer) => void;
 }
@@ -74,48 +71,47 @@ class Stream {
   readonly ticket: string;
   readonly #options: LargeValueReceiverOptions;
   readonly #handlers: StreamHandlers;
-  readonly #socket: Socket;
+  readonly #socket: OutgoingConnection;
   readonly #hello: string;
   /** Chunks of an incomplete line. */
   #partial: Buffer[] = [];
   #partial_bytes = 0;
   #proven = false;
-  #timer: NodeJS.Timeout | undefined;
+  #cancelTimer: (() => void) | undefined;
 
   constructor(options: LargeValueReceiverOptions, ticket: string, handlers: StreamHandlers) {
-    const { self, peer } = options;
+    const { self, peer, platform } = options;
     this.ticket = ticket;
     this.#options = options;
     this.#handlers = handlers;
     this.#hello = `${encodeMessage({ type: MessageType.Empty, ticket }, signatureOf(self))}\n`;
-    this.#socket = connectTo(self, peer, { keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS });
-    onceConnected(this.#socket, () => this.#socket.write(this.#hello));
-    this.#socket.on('data', (chunk: Buffer) => this.#receive(chunk));
-    // The peer offers a new ticket when it needs a connection.
-    this.#socket.on('error', () => undefined);
-    this.#socket.once('close', () => {
-      clearTimeout(this.#timer);
-      handlers.onClosed();
+    this.#socket = platform.connect(peer, {
+      onConnected: () => this.#socket.write(this.#hello),
+      onData: (chunk) => this.#receive(chunk),
+      onClosed: () => {
+        this.#cancelTimer?.();
+        handlers.onClosed();
+      },
     });
-    this.#timer = setTimeout(() => this.end(), CONNECT_TIMEOUT_MS);
+    this.#cancelTimer = platform.after(CONNECT_TIMEOUT_MS, () => this.end());
   }
 
   end(): void {
-    clearTimeout(this.#timer);
+    this.#cancelTimer?.();
     this.#socket.destroy();
   }
 
   #receive(chunk: Buffer): void {
     if (!this.#proven) {
       this.#proven = true;
-      clearTimeout(this.#timer);
-      this.#timer = undefined;
+      this.#cancelTimer?.();
+      this.#cancelTimer = undefined;
       this.#handlers.onProven();
     }
-    this.#timer ??= setTimeout(() => {
-      this.#timer = undefined;
+    this.#cancelTimer ??= this.#options.platform.after(PROOF_DELAY_MS, () => {
+      this.#cancelTimer = undefined;
       this.#socket.write(this.#hello);
-    }, PROOF_DELAY_MS);
+    });
     const end = chunk.lastIndexOf(NEWLINE);
     if (end >= 0) this.#deliver(this.#complete(chunk.subarray(0, end)));
     if (end < chunk.length - 1) this.#begin(chunk.subarray(end + 1));

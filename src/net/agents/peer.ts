@@ -11,6 +11,7 @@ import { Lane } from './send-queue.js';
 import { ShortGreetings } from './short-greetings.js';
 import { hostFor, isLoopback, type LocalEndpoint } from '../common/hosts.js';
 import type { PeerAuth } from './peer-auth.js';
+import type { TransportPlatform } from './transport-platform.js';
 import { TokenBucket } from '../../common/token-bucket.js';
 
 /**
@@ -55,6 +56,7 @@ export interface PeerOptions {
   readonly name: Address;
   /** The peer's share of the socket send buffer. */
   readonly share_bytes: number;
+  readonly platform: TransportPlatform;
   /** Shared by all peers. */
   readonly joiner: DatagramJoiner;
   /** Receives messages that arrived over TCP, in datagram format. */
@@ -80,6 +82,7 @@ export function newPeer(options: PeerOptions): Peer {
     largeReceiver: new LargeValueReceiver({
       self,
       peer: address,
+      platform: options.platform,
       onMessages: (bytes) => options.onLarge(peer, bytes),
     }),
     largeSender: new LargeValueSender(),
