@@ -12,6 +12,7 @@ import { simulate, type RunResult } from './simulation.js';
 import type { Plan } from './world/plan.js';
 import { generateAttachmentsPlan } from './generate-attachments.js';
 import { generateUpgradePlan } from './generate-upgrades.js';
+import { generateLinksPlan } from './generate-links.js';
 import { generatePairPlan } from './generate-pair.js';
 import { generateDatabasePlan } from './generate-databases.js';
 
@@ -20,6 +21,7 @@ interface Options {
   readonly attachments?: boolean;
   readonly upgrades?: boolean;
   readonly databases?: boolean;
+  readonly links?: boolean;
   readonly trace?: boolean;
   readonly plan?: string;
   readonly store?: string;
@@ -103,7 +105,8 @@ async function explain(result: RunResult, options: Options): Promise<Plan> {
   return small.plan;
 }
 
-function planOf(seed: number, { pair, attachments, upgrades, databases }: Options): Plan {
+function planOf(seed: number, { pair, attachments, upgrades, databases, links }: Options): Plan {
+  if (links === true) return generateLinksPlan(seed);
   if (databases === true) return generateDatabasePlan(seed);
   if (upgrades === true) return generateUpgradePlan(seed);
   if (attachments === true) return generateAttachmentsPlan(seed);
@@ -148,7 +151,8 @@ async function run(options: Options, seeds: SeedRun): Promise<void> {
     if (failure !== undefined) seeds.failures.push(`${options.plan}: ${failure}`);
   }
   printStatistics(results, counters, performance.now() - began_ms);
-  if ((options.pair ?? options.attachments ?? options.upgrades ?? options.databases) === true) return;
+  const { pair, attachments, upgrades, databases, links } = options;
+  if ((pair ?? attachments ?? upgrades ?? databases ?? links) === true) return;
   seeds.failures.push(...unseen(counters, results.length).map((name) => `never seen: ${name}`));
 }
 
@@ -158,6 +162,7 @@ export const test: SeededTest<Options> = {
     new Option('--attachments', 'simulate a --keep cluster whose values name attachments'),
     new Option('--upgrades', 'simulate stops and application upgrades of a healthy cluster'),
     new Option('--databases', 'simulate procedures with an application that has its own database'),
+    new Option('--links', 'simulate narrow, distant and lossy links, with the real transport'),
     new Option('--plan <file>', 'run a stored plan'),
     new Option('--store <file>', 'write the shrunk plan of a failing seed to a file'),
     new Option('--record <file>', 'write a recording of the last run for "paxosd replay"'),

@@ -7,6 +7,7 @@ import { StepFault } from './step-fault.js';
 import { Alarms } from './checkers/alarms.js';
 import { Checker } from './checkers/checker.js';
 import { History } from './checkers/history.js';
+import { LinksChecker, STEP_DOWN_LIMIT_MS } from './checkers/links.js';
 import { Node } from './node/node.js';
 import { writeInitialLog } from './initial-log.js';
 import { Counters } from './report/counters.js';
@@ -49,6 +50,9 @@ const LIVENESS_POLL_MS = 50;
 
 /** How long an idle cluster is observed. Only heartbeats may occur. */
 const QUIET_MS = 5_000;
+
+/** An idle leader's retransmission timer expires every 100 ms. This allows for a fast clock. */
+const MOST_IDLE_TICKS = (1.5 * QUIET_MS) / 100;
 
 /** More events than any run needs. A message storm is a failure too. */
 const MAX_EVENTS = 20_000_000;
@@ -103,6 +107,7 @@ class Simulation {
       counters,
       plan.nodes,
       plan.network,
+      plan.links,
     );
     const random = new Random(plan.seed, 'driver');
     const agents = machines.slice(0, plan.nodes);
@@ -141,6 +146,8 @@ class Simulation {
         (_, i) => new Watcher(world, this.#history, i, first_reader + readers + i),
       ),
     ];
+    const states = (): Node['state'][] => this.#nodes.map(({ state }) => state);
+    world.links_checker = network.links && new LinksChecker(world, network.links, states);
     this.#nemesis = new Nemesis(world, this.#nodes);
     this.#operator = new Operator(world);
     world.step_fault = plan.step_fault && new StepFault(world, this.#nodes, plan.step_fault);
@@ -216,7 +223,20 @@ class Simulation {
     this.#nemesis.start();
     this.#world.step_fault?.start();
     this.#operator.start(this.#nodes);
+    this.#world.links_checker?.start();
     await this.#advance(this.plan.duration_ms);
+    this.#world.links_checker?.finish();
+    if (this.plan.links?.drops_votes === true) await this.#dropVotes();
+  }
+
+  /** Checks that a leader steps down if its proposals arrive, but it receives no vote. */
+  async #dropVotes(): Promise<void> {
+    const { schedule, network } = this.#world;
+    const leader = this.#nodes.find(({ state }) => state?.proposer.term !== undefined)!;
+    const hasSteppedDown = (): boolean => leader.state?.proposer.term === undefined;
+    network.firewall = FIREWALLS['incoming UDP'](leader.index);
+    await this.#advance(schedule.now_ms + STEP_DOWN_LIMIT_MS, hasSteppedDown);
+    if (!hasSteppedDown()) throw new SimulationFailure('20 no votes', `node ${leader.index} still leads`);
   }
 
   /* --- liveness ----------------------------------------------------------------------------------------- */
@@ -347,6 +367,7 @@ class Simulation {
     const { schedule, counters } = this.#world;
     const prepares = counters.get('sent: Prepare');
     const terms = counters.get('terms');
+    const ticks = counters.get('retransmission ticks');
     const changes = changesOf(majority);
     const is_transfer_due = majority.some(leadsWithoutVote);
     await this.#advance(schedule.now_ms + QUIET_MS);
@@ -355,6 +376,9 @@ class Simulation {
     if (changesOf(majority) > changes) return this.#expectQuiet(majority);
     if (counters.get('sent: Prepare') !== prepares || counters.get('terms') !== terms) {
       throw new SimulationFailure('unrest', 'an election in a healthy, idle cluster');
+    }
+    if (counters.get('retransmission ticks') - ticks > MOST_IDLE_TICKS) {
+      throw new SimulationFailure('20 idle', 'the retransmission timer wakes an idle leader too often');
     }
     const lack = this.#lacks(majority);
     if (lack !== undefined) throw new SimulationFailure('unrest', lack);

@@ -414,7 +414,8 @@ export class Client {
     const forgets = this.world.plan.clients.forget !== undefined;
     if (!forgets && this.#random.chance(0.03)) return '';
     const name = `c${this.index} n${no}${forgets ? ` w${this.#wanted++}` : ''}`;
-    const { large_values = 0 } = this.world.plan.clients;
+    const { large_values = 0, lengths, filler = 'x' } = this.world.plan.clients;
+    if (lengths !== undefined) return `${name} `.padEnd(this.#random.integer(...lengths), filler);
     if (large_values > 0 && this.#large < MOST_LARGE && this.#random.chance(large_values)) {
       this.#large++;
       this.world.counters.add('large values');

@@ -8,7 +8,7 @@ import type { Event } from '../../../../src/core/types/event.js';
 import type { AgentIndex, Position } from '../../../../src/core/types/ids.js';
 import { isBehind } from '../../../../src/core/liveness/catchup.js';
 import { InvariantError } from '../../../../src/core/state/invariants.js';
-import { MESSAGE_NAMES } from '../../../../src/core/types/message.js';
+import { MESSAGE_NAMES, MessageType } from '../../../../src/core/types/message.js';
 import type { JournalRecord } from '../../../../src/core/types/record.js';
 import type { Snapshot } from '../../../../src/core/types/snapshot.js';
 import type { AgentState } from '../../../../src/core/state/state.js';
@@ -29,6 +29,7 @@ import { Connections } from './connections.js';
 import { readDatagram, type Received } from './inbox.js';
 import { ClusterMembers } from './cluster-members.js';
 import { SimulatedPorts } from './ports.js';
+import { SimulatedTransport } from './transport.js';
 import { ProcessTime } from './process-time.js';
 import { SteadyApp, type NodeApp } from './node-app.js';
 import { Process, type Core, type Machine } from './process.js';
@@ -74,6 +75,8 @@ export class Incarnation implements Core {
   readonly #process: Process;
   #arrivedDatagrams = 0;
   readonly #ports: SimulatedPorts;
+  /** Set if the plan has links. */
+  readonly #transport: SimulatedTransport | undefined;
   readonly #records: Records;
   readonly #connections: Connections;
   readonly #large_values: LargeValueTransport;
@@ -105,7 +108,13 @@ export class Incarnation implements Core {
     this.#replay(records, store);
     this.#snapshots = snapshots && new ProcessSnapshots(this.#process, this, journal, snapshots);
     this.#connections = new Connections(this.#process, this, this.#records, this.#snapshots);
-    this.#ports = new SimulatedPorts(this.#process, (end) => this.#connections.track(end));
+    const { links } = machine.world.network;
+    this.#transport = links && new SimulatedTransport(this.#process, links, this);
+    this.#ports = new SimulatedPorts(
+      this.#process,
+      (end) => this.#connections.track(end),
+      this.#transport?.agent,
+    );
     const log: Log = (level, code) => this.#note(level, code);
     if (plan.time !== undefined && plan.versions === undefined) {
       this.steady_time = new ProcessTime(this.#process, this, this.#ports, () => this.app);
@@ -208,7 +217,8 @@ export class Incarnation implements Core {
         machine.agents.length === agents.length && !this.#isMixed()
           ? undefined
           : 'not all members support large values',
-      reaches: (peer) => peer !== machine.world.older && random.chance(CONNECTED),
+      reaches: (peer) =>
+        this.#transport?.agent.reaches(peer) ?? (peer !== machine.world.older && random.chance(CONNECTED)),
       newConfiguration: () => this.#newConfiguration(),
       dispatch: (event) => this.driver.dispatch(event),
       after: this.#ports.after,
@@ -257,6 +267,7 @@ export class Incarnation implements Core {
     this.members?.stop();
     this.#app.kill();
     this.#connections.stop(power);
+    if (!power) this.#transport?.breakConnections();
   }
 
   heal(): void {
@@ -342,12 +353,17 @@ export class Incarnation implements Core {
   /** Resets every connection of this process. */
   breakStreams(): void {
     this.#connections.tear();
+    this.#transport?.breakConnections();
   }
 
   receive(source: Address, datagram: Buffer): void {
     const { counters, trace } = this.#world;
     if (this.paused && this.#arrivedDatagrams++ >= RECEIVE_BUFFER_DATAGRAMS) {
       return counters.add('fault: receive buffer full');
+    }
+    const transport = this.#transport?.agent;
+    if (transport !== undefined) {
+      return this.arrive(() => transport.receive(datagram, { ...source, port: Number(source.port) }));
     }
     this.arrive(() => {
       const { from, messages, is_raw, dropped } = this.#read(source, datagram);
@@ -409,6 +425,7 @@ export class Incarnation implements Core {
   *#step(event: Event): Iterable<Effect> {
     const { counters } = this.#world;
     if (event.type === 'client' && event.fresh !== undefined) counters.add('reads of an older state');
+    if (event.type === 'timer' && event.timer === 'accept') counters.add('retransmission ticks');
     this.#attachments?.check(event);
     const effects = this.#guarded(() => this.#world.step(this.state, event));
     this.#wanted?.push(...effects);
@@ -419,6 +436,9 @@ export class Incarnation implements Core {
     for (const effect of effects) {
       if (effect.type === 'cancel-fetch') counters.add('catch-up finished');
       if (effect.type === 'persist') this.#attachments?.onRecord(effect.record);
+      if (effect.type === 'send' && effect.message.type === MessageType.AcceptRequest) {
+        this.#world.links_checker?.onProposal(this.state, effect.to, effect.message);
+      }
       yield effect;
       if (this.#crashesNow()) return;
     }
@@ -461,6 +481,8 @@ export class Incarnation implements Core {
         mustHold(index !== this.#world.plan.witness, '19 witness', () => `node ${index} leads`);
         this.#app.lead();
         this.members?.lead();
+        // A real leader logs the configuration as soon as all members have greeted it.
+        if (this.#transport !== undefined) this.#large_values.open();
       },
       onStepDown: (reason) => this.#onStepDown(reason),
       onFollow: (leader) => {

@@ -3,6 +3,7 @@ import { isLeadershipCheck, MAX_DATAGRAM_BYTES } from '../../../../src/core/type
 import { MESSAGE_NAMES, MessageType, type PeerMessage } from '../../../../src/core/types/message.js';
 import { Clock } from '../../../../src/driver/clock.js';
 import type { LogFetch, LogSink, PortStatus, Ports } from '../../../../src/driver/ports.js';
+import type { AgentTransport } from '../../../../src/net/agents/agent-transport.js';
 import { encodeMessage } from '../../../../src/wire/codec/codec.js';
 import { DatagramPacker } from '../../../../src/wire/bytes/datagram.js';
 import { joined, MessageWriter, sizeOf } from '../../../../src/wire/bytes/message-writer.js';
@@ -29,10 +30,11 @@ export class SimulatedPorts implements Ports {
   readonly #writer: MessageWriter;
   readonly #packers = new Map<AgentIndex, DatagramPacker>();
 
-  /** `track` registers a connection to be reset when the process dies. */
+  /** `track` registers a connection to be reset when the process dies. `transport` replaces the packing here. */
   constructor(
     private readonly process: Process,
     private readonly track: (end: StreamEnd) => void,
+    private readonly transport: AgentTransport | undefined,
   ) {
     const { machine, world } = process;
     this.clock = new Clock(() => world.schedule.now_ms / machine.timerSpeed);
@@ -95,6 +97,7 @@ export class SimulatedPorts implements Ports {
     ) {
       world.counters.add('proposals sent after they were chosen');
     }
+    if (this.transport !== undefined) return this.transport.send(to, message, alone);
     const raw = this.#writer.writeRaw(message);
     if (raw !== undefined) world.counters.add('AcceptRequests written on the fast path');
     const encoded = raw ?? encodeMessage(message, machine.address);
@@ -106,6 +109,7 @@ export class SimulatedPorts implements Ports {
   }
 
   flush(): void {
+    this.transport?.flush();
     for (const [to, packer] of this.#packers) {
       const datagram = packer.flush();
       if (datagram !== undefined) this.#transmit(to, datagram);

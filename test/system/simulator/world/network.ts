@@ -6,7 +6,8 @@ import type { Greeting } from '../../../../src/core/types/message.js';
 import type { AppReport } from '../../../../src/cluster/members/peer-state.js';
 import type { Counters } from '../report/counters.js';
 import { mustHold } from '../report/failure.js';
-import { CALM_NETWORK, type NetworkPlan } from './plan.js';
+import { Links, Pipe } from './links.js';
+import { CALM_NETWORK, type LinksPlan, type NetworkPlan } from './plan.js';
 import type { Random } from './random.js';
 import type { Schedule } from './schedule.js';
 import type { PeerState } from '../../../../src/cluster/members/peer-state.js';
@@ -65,6 +66,8 @@ export class Network {
   machines: readonly Listener[] = [];
   /** Applies between the founding members, in addition to the cuts. */
   firewall = NO_FIREWALL;
+  /** If set, these determine the delay and the loss between the machines. */
+  readonly links: Links | undefined;
   #conditions: NetworkPlan;
   /** Number of active cuts per directed link. */
   readonly #cuts = new Map<number, number>();
@@ -76,7 +79,9 @@ export class Network {
     private readonly counters: Counters,
     private readonly nodes: number,
     conditions: NetworkPlan,
+    links?: LinksPlan,
   ) {
+    this.links = links && new Links(links, schedule, random, (from, to) => this.isCut(from, to));
     this.#conditions = conditions;
   }
 
@@ -95,8 +100,9 @@ export class Network {
     else this.#cuts.delete(link(from, to));
   }
 
-  /** Makes every link connected, fast and reliable. */
+  /** Makes every link connected and reliable, and fast unless it has a rate. */
   heal(): void {
+    if (this.links !== undefined) this.links.loss = 0;
     this.firewall = NO_FIREWALL;
     this.#cuts.clear();
     this.#old.clear();
@@ -152,7 +158,9 @@ export class Network {
     transport: Transport = 'udp',
   ): void {
     const late_ms = this.#conditions.late_links[from * this.nodes + to] ?? 0;
-    this.schedule.after(this.delay_ms() + late_ms, () => {
+    const delay_ms = this.links ? this.links.transitOf(from, to, datagram.length) : this.delay_ms() + late_ms;
+    if (delay_ms === undefined) return this.counters.add('fault: datagram lost');
+    this.schedule.after(delay_ms, () => {
       if (!this.isCut(from, to, transport)) deliver(datagram);
     });
   }
@@ -187,13 +195,18 @@ export class StreamEnd {
   #open = true;
   readonly #queue: { readonly at_ms: number; readonly item: StreamItem }[] = [];
   #pumping = false;
+  /** Set if the connection runs over links with a rate. */
+  readonly #pipe: Pipe | undefined;
 
   constructor(
     private readonly network: Network,
     private readonly schedule: Schedule,
     private readonly here: Host,
     private readonly there: Host,
-  ) {}
+  ) {
+    const is_between_machines = Math.max(here, there) < FIRST_CLIENT_HOST;
+    this.#pipe = is_between_machines ? network.links && new Pipe(network.links, here, there) : undefined;
+  }
 
   get open(): boolean {
     return this.#open;
@@ -217,14 +230,23 @@ export class StreamEnd {
 
   /** Resets the connection and drops the data in flight. With `is_host_down`, the other end is not notified. */
   reset(is_host_down: boolean): void {
-    this.#queue.length = 0;
-    if (this.peer) this.peer.#queue.length = 0;
+    this.#discardOutput();
+    if (this.peer) this.peer.#discardOutput();
     if (!this.#open) return;
     this.#open = false;
     if (!is_host_down) this.#put({ kind: 'close' });
   }
 
+  #discardOutput(): void {
+    this.#queue.length = 0;
+    this.#pipe?.reset();
+  }
+
   #put(item: StreamItem): void {
+    if (this.#pipe !== undefined) {
+      const bytes = item.kind === 'text' ? Buffer.byteLength(item.text) : 1;
+      return this.#pipe.write(bytes, (_start, end) => end === bytes && this.peer?.take(item));
+    }
     const latest = this.#queue.at(-1)?.at_ms ?? 0;
     this.#queue.push({ at_ms: Math.max(latest, this.schedule.now_ms + this.network.delay_ms()), item });
     this.#pump();
@@ -257,6 +279,7 @@ export class StreamEnd {
         return this.onEnd();
       case 'close':
         this.#open = false;
+        this.#pipe?.reset();
         return this.onClose();
     }
   }

@@ -150,6 +150,24 @@ export interface NetworkPlan {
   readonly late_links: Readonly<Record<number, number>>;
 }
 
+/** The links between the machines (`links.ts`). The clients are not behind them. */
+export interface LinksPlan {
+  /** The rate and the queue of each machine's uplink. */
+  readonly bytes_per_ms: number;
+  readonly queue_bytes: number;
+  readonly round_trip_ms: number;
+  /** A machine with another round trip to all others. */
+  readonly far?: { readonly node: number; readonly round_trip_ms: number };
+  /** The unacknowledged bytes that a connection may have. */
+  readonly window_bytes: number;
+  /** Probability per packet. */
+  readonly loss: number;
+  /** A lost segment stalls its connection for a round trip and up to this time. */
+  readonly stall_ms: number;
+  /** If set, the leader receives no datagram after the load has run for its time, while its connections work. */
+  readonly drops_votes?: boolean;
+}
+
 export interface DiskPlan {
   readonly least_ms: number;
   readonly most_ms: number;
@@ -181,6 +199,9 @@ export interface ClientPlan {
   readonly long_values: boolean;
   /** Share of values that exceed a datagram. Default 0. */
   readonly large_values?: number;
+  /** If set, all values have a length in this range, and consist of `filler`. */
+  readonly lengths?: readonly [least: number, most: number];
+  readonly filler?: string;
 }
 
 /** Settings for snapshots and log compaction. */
@@ -303,6 +324,8 @@ export interface Plan {
   /** Duration of the safety phase. */
   readonly duration_ms: number;
   readonly network: NetworkPlan;
+  /** If set, the nodes use the real transport on these links. Excludes `spares`, `versions` and `older`. */
+  readonly links?: LinksPlan;
   readonly disk: DiskPlan;
   /** Size of journal segments. Default 64 KiB. */
   readonly segment_bytes?: number;

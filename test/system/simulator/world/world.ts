@@ -5,6 +5,8 @@ import type { Effect } from '../../../../src/core/types/effect.js';
 import type { Event } from '../../../../src/core/types/event.js';
 import type { StepRecorder } from '../../../../tools/replay/step-recorder.js';
 import type { Checker } from '../checkers/checker.js';
+import type { LinksChecker } from '../checkers/links.js';
+import type { SimulatedTransport } from '../node/transport.js';
 import type { Counters } from '../report/counters.js';
 import type { Trace } from '../report/trace.js';
 import type { Network } from './network.js';
@@ -37,6 +39,9 @@ export class World {
   readonly drafts: Drafts | undefined;
   /** Set if the plan has a firewall. */
   link_checks: LinkChecks | undefined;
+  /** The transport of each machine's latest process, and the oracles, if the plan has links. */
+  readonly transports = new Map<number, SimulatedTransport>();
+  links_checker: LinksChecker | undefined;
   /** Set if the plan has one. */
   step_fault: StepFault | undefined;
   /** The end of the latest fault. Orderly stops and installations are not faults. */
