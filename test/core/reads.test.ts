@@ -48,6 +48,57 @@ function respond(one: OneAgent, ticket: number, value: string | undefined): OneA
 const submitted = (one: OneAgent): string[] =>
   one.of('read').flatMap(({ reads }) => reads.map(({ value }) => textOf(value)));
 
+describe('core, overlapping leadership checks (spec.md, "Reads")', () => {
+  const checksSent = (one: OneAgent): number[] =>
+    one.sent(MessageType.Prepare).map(({ entry: e }) => e - FIRST_CHECK_ENTRY);
+
+  /** Returns a leader with `count` checks in flight, each for one read that the application has served. */
+  function overlapping(count: number): OneAgent {
+    const one = leader();
+    for (let n = 1; n <= count; n++) respond(one.client(1, read(n)), n, `v${n}`).timer('probe');
+    return one;
+  }
+
+  it('starts the next check once the last one is slow, and sends it to all voters', () => {
+    const one = respond(leader().client(1, read(1)), 1, 'v1');
+    expect(checksSent(one.client(1, read(2)))).to.be.empty;
+    expect(checksSent(one.timer('probe'))).to.deep.equal([2, 2]);
+  });
+
+  it('waits until the application has served the reads of the last check', () => {
+    const one = leader().client(1, read(1)).client(1, read(2));
+    expect(checksSent(one.timer('probe'))).to.be.empty;
+    expect(checksSent(respond(one, 1, 'v1'))).to.deep.equal([2, 2]);
+  });
+
+  it('counts a confirmation for its own check and the earlier ones, but not for a later one', () => {
+    const one = overlapping(3);
+    expect(confirm(one, 2).replyTexts()).to.deep.equal(['1: v1 at 0', '2: v2 at 0']);
+    expect(confirm(one, 2, 2).replyTexts()).to.be.empty;
+    expect(confirm(one, 4).replyTexts(), 'a check that was never sent').to.be.empty;
+    expect(confirm(one, 3).replyTexts()).to.deep.equal(['3: v3 at 0']);
+  });
+
+  it('limits the checks in flight, and then retransmits the last one', () => {
+    const one = overlapping(32);
+    expect(checksSent(one.client(1, read(33)))).to.be.empty;
+    expect(checksSent(one.timer('probe'))).to.deep.equal([32, 32]);
+    expect(confirm(one, 32).replies()).to.have.length(32);
+    expect(checksSent(one)).to.include(33);
+  });
+
+  it('fails the reads of all checks when the term ends', () => {
+    const one = overlapping(3).message(1, heartbeat(1, 100));
+    expect(one.replyTexts().filter((text) => text.includes('leadership-lost'))).to.have.length(3);
+  });
+
+  it('times out the reads of all checks', () => {
+    const one = overlapping(3);
+    const replies = Array.from({ length: TICKS_PER_TIMEOUT + 1 }, () => one.timer('requests').replyTexts());
+    expect(replies.flat().filter((text) => text.includes('timeout'))).to.have.length(3);
+  });
+});
+
 describe('core, reads (spec.md, "Reads")', () => {
   it('responds after a majority confirms the leader, without a log entry or journal record', () => {
     const one = leader().client(1, read(1, 'k'));

@@ -227,6 +227,10 @@ export const PROTOCOL_MUTANTS = {
     'A leadership check for later reads reuses the previous number.',
     ['core/clients/reads', 'reads.checks++', 'if (!$on) $&'],
   ],
+  probe_confirms_later: [
+    'A response to a leadership check also confirms the later checks that are in flight.',
+    ['core/clients/reads', 'check.entry <= entry', '($on || $&)'],
+  ],
   probe_votes_per_message: [
     'A duplicate response to a leadership check counts twice.',
     ['core/clients/reads', '', "import { MAX_AGENTS as BITS } from '../types/limits.js';"],

@@ -43,6 +43,9 @@ import {
  * that a leader still leads, so it runs a leadership check (`check` in the state): it asks the voters whether
  * its round is still their highest promise. If a majority confirms after the reads arrived, no other leader
  * has completed a request that these reads would miss.
+ *
+ * Reads that arrive during a check share the next one. If the quorum is far away, that starts before the
+ * current one is confirmed, so that a read takes one round trip instead of up to two.
  */
 type ReadContext = AgentState;
 
@@ -54,8 +57,11 @@ const MAX_PENDING_READS_AT_CHECK = 32;
 /** One check in this many is sent to all voters immediately. */
 const FULL_CHECK_INTERVAL = 64;
 
-/** How long a check waits for the previous fast quorum before it is also sent to the other voters. */
-const FAST_QUORUM_TIMEOUT_MS = 10;
+/** After this long, a check is also sent to the voters outside the fast quorum, and the next may start. */
+const SLOW_CHECK_MS = 10;
+
+/** At one check per `SLOW_CHECK_MS`, this covers a round trip of 320 ms. */
+const MAX_CHECKS_IN_FLIGHT = 32;
 
 /** Whether the local application can serve a read now. */
 export function servesReads({ clients }: Pick<AgentState, 'clients'>): boolean {
@@ -116,13 +122,28 @@ export function admitRead(
 }
 
 /** Number of admitted reads that have no response yet. */
-export function openReads({
-  waiting,
-  check,
-  read_index_request: index_request,
-  submitted,
-}: ReadsState): number {
-  return waiting.length + (check?.reads.size ?? 0) + (index_request?.reads.length ?? 0) + submitted.size;
+export function openReads(reads: ReadsState): number {
+  const { waiting, check, earlier_checks = [], read_index_request: index_request, submitted } = reads;
+  let checked = check?.reads.size ?? 0;
+  for (const earlier of earlier_checks) checked += earlier.reads.size;
+  return waiting.length + checked + (index_request?.reads.length ?? 0) + submitted.size;
+}
+
+/** The checks in flight, oldest first. */
+function checksOf({ earlier_checks = [], check }: ReadsState): LeadershipCheck[] {
+  return check === undefined ? [] : [...earlier_checks, check];
+}
+
+function readsOf(checks: readonly LeadershipCheck[]): Read[] {
+  return checks.flatMap((check) => [...check.reads.values()]);
+}
+
+/** Removes and returns the checks in flight. */
+function takeChecks(reads: ReadsState): LeadershipCheck[] {
+  const checks = checksOf(reads);
+  reads.check = undefined;
+  reads.earlier_checks?.splice(0);
+  return checks;
 }
 
 /* --- leadership checks ---------------------------------------------------------------------------------- */
@@ -135,13 +156,30 @@ export function advanceReads(agent: ReadContext, out: Outbox): void {
   if (reads.waiting.length > 0) submitStaleReads(agent, out);
   if (term === undefined) return requestReadIndex(agent, out);
   cancelReadIndexRequest(agent);
-  while (reads.check === undefined || isConfirmed(agent, term, reads.check)) {
-    if (reads.check !== undefined) completeCheck(agent, out, reads.check);
-    const has_room = reads.submitted.size < MAX_PENDING_READS_AT_CHECK && roomForReads(clients) > 0;
-    const is_ready = reads.waiting.length > 0 && has_room;
-    if ((!is_ready && reads.follower_requests.size === 0) || isHandingOver(agent)) return;
+  completeChecks(agent, out, term);
+  while (isCheckDue(agent)) {
     startCheck(agent, out, term);
+    // The check of a sole voter is confirmed at once.
+    completeChecks(agent, out, term);
   }
+}
+
+function isCheckDue(agent: ReadContext): boolean {
+  const { reads } = agent.clients;
+  const has_room = reads.submitted.size < MAX_PENDING_READS_AT_CHECK && roomForReads(agent.clients) > 0;
+  const is_wanted = (reads.waiting.length > 0 && has_room) || reads.follower_requests.size > 0;
+  return is_wanted && !isHandingOver(agent) && mayOverlap(reads);
+}
+
+/**
+ * Whether a check may start beside those in flight. It waits until the application has responded to the reads of
+ * the last one, so that the application never has more pending reads than its window allows.
+ */
+function mayOverlap({ check, earlier_checks = [] }: ReadsState): boolean {
+  if (check === undefined) return true;
+  if (check.is_slow !== true || earlier_checks.length + 1 >= MAX_CHECKS_IN_FLIGHT) return false;
+  for (const read of check.reads.values()) if (read.response === undefined) return false;
+  return true;
 }
 
 /** Submits the queued reads that need no check, and therefore no leader, as far as the application has room. */
@@ -174,6 +212,11 @@ function startCheck(agent: ReadContext, out: Outbox, term: LeaderState): void {
   const index = indexOf(agent, term);
   const ready = takeReads(clients);
   const isAhead = ready.length > 0 && servesReads(agent) && agent.learner.committed >= index;
+  if (reads.check !== undefined) {
+    reads.earlier_checks = checksOf(reads);
+    // The last fast quorum was not fast, so all voters are asked.
+    reads.fast_quorum = undefined;
+  }
   reads.check = {
     entry: entryOf(FIRST_CHECK_ENTRY + reads.checks),
     index,
@@ -221,47 +264,48 @@ function sendCheck(
     !hasVoteOf(votes, electorate, to) &&
     (recipients === undefined || hasVoteOf(recipients, electorate, to) !== again);
   out.broadcast(electorate.voters, prepareOf({ entry, round }, electorate), isWanted, again);
-  out.setTimer(
-    'probe',
-    recipients === undefined || again ? retransmit_ms : Math.min(FAST_QUORUM_TIMEOUT_MS, retransmit_ms),
-  );
+  out.setTimer('probe', again ? retransmit_ms : Math.min(SLOW_CHECK_MS, retransmit_ms));
 }
 
 /**
- * Sends the check to the remaining voters, or retransmits it. Reusing its number is safe, because any
+ * Sends the latest check to the remaining voters, or retransmits it. Reusing its number is safe, because any
  * response to it was produced after it was first sent.
  */
 export function onCheckTimer(agent: ReadContext, out: Outbox): void {
   const { term } = agent.proposer;
   const { check } = agent.clients.reads;
-  if (term === undefined) onReadIndexTimer(agent, out);
-  else if (check !== undefined) {
-    sendCheck(agent, out, check, term, true);
-    check.recipients = undefined;
-  }
+  if (term === undefined) return onReadIndexTimer(agent, out);
+  if (check === undefined) return;
+  // The first expiry is too early to assume a loss.
+  if (check.is_slow === true || check.recipients !== undefined) sendCheck(agent, out, check, term, true);
+  else out.setTimer('probe', agent.config.retransmit_ms);
+  check.recipients = undefined;
+  check.is_slow = true;
 }
 
 /**
- * Counts a voter's confirmation, once, and only for the check that it names. Late responses to earlier checks
- * are normal.
+ * Counts a voter's confirmation, once, for the check that it names and for the earlier ones, whose reads had
+ * also arrived when that check was sent. It never counts for a later check. Late responses are normal.
  */
 export function onCheckResponse(
   agent: ReadContext,
   from: AgentIndex,
   { entry, round }: Omit<Prepare, 'type'>,
 ): void {
-  const { check } = agent.clients.reads;
+  const { reads } = agent.clients;
   const { term } = agent.proposer;
-  if (check?.entry !== entry || term?.round !== round) return;
-  check.votes = withVoteOf(check.votes, term.electorate, from);
+  if (term?.round !== round || entry > (reads.check?.entry ?? 0)) return;
+  for (const check of checksOf(reads)) {
+    if (check.entry <= entry) check.votes = withVoteOf(check.votes, term.electorate, from);
+  }
 }
 
 /**
- * The leader is renewing its term: requeues the reads of the pending check, to be confirmed in the new round.
+ * The leader is renewing its term: requeues the reads of the pending checks, to be confirmed in the new round.
  */
 export function restartCheck({ clients }: Pick<ReadContext, 'clients'>): void {
   const { reads } = clients;
-  if (reads.check === undefined) return;
+  const checks = takeChecks(reads);
   // A response that the application has produced or will produce may be stale in the new term. A new ticket
   // discards it.
   const reissue = (read: Read): Read => ({
@@ -269,20 +313,27 @@ export function restartCheck({ clients }: Pick<ReadContext, 'clients'>): void {
     ticket: readTicket(++reads.tickets),
     response: undefined,
   });
-  reads.waiting.unshift(...[...reads.check.reads.values()].map(reissue));
-  reads.follower_requests = new Map([...reads.check.follower_requests, ...reads.follower_requests]);
-  reads.check = undefined;
+  reads.waiting.unshift(...readsOf(checks).map(reissue));
+  const requests = [...checks, reads].flatMap(({ follower_requests }) => [...follower_requests]);
+  reads.follower_requests = new Map(requests);
 }
 
 /* --- the application ------------------------------------------------------------------------------------ */
 
-function completeCheck(agent: ReadContext, out: Outbox, check: LeadershipCheck): void {
-  const { term } = agent.proposer;
-  agent.clients.reads.check = undefined;
-  agent.clients.reads.fast_quorum = term && { round: term.round, votes: check.votes };
-  out.clearTimer('probe');
-  sendReadIndexResponses(agent, out, check);
-  confirm(agent, out, check.index, [...check.reads.values()], check.isAhead);
+/** Completes the confirmed checks, oldest first. */
+function completeChecks(agent: ReadContext, out: Outbox, term: LeaderState): void {
+  const { reads } = agent.clients;
+  for (;;) {
+    const check = reads.earlier_checks?.[0] ?? reads.check;
+    if (check === undefined || !isConfirmed(agent, term, check)) return;
+    if (check === reads.check) {
+      reads.check = undefined;
+      reads.fast_quorum = { round: term.round, votes: check.votes };
+      out.clearTimer('probe');
+    } else reads.earlier_checks?.shift();
+    sendReadIndexResponses(agent, out, check);
+    confirm(agent, out, check.index, [...check.reads.values()], check.isAhead);
+  }
 }
 
 /** Handles the leader's response to a read index request. */
@@ -410,15 +461,14 @@ export function dropReads(agent: ReadContext, out: Outbox): void {
 
 function failReads(agent: ReadContext, out: Outbox, code: ErrorCode, text: string): void {
   const { reads } = agent.clients;
-  const { submitted, check, read_index_request: index_request, waiting } = reads;
+  const { submitted, read_index_request: index_request, waiting } = reads;
   const open = [
     ...submitted.values(),
-    ...(check?.reads.values() ?? []),
+    ...readsOf(takeChecks(reads)),
     ...(index_request?.reads ?? []),
     ...waiting,
   ];
   submitted.clear();
-  reads.check = undefined;
   reads.read_index_request = undefined;
   reads.waiting = [];
   for (const { connection, request } of open) fail(agent, out, connection, request, code, text);
@@ -445,9 +495,8 @@ export function expireReads(agent: ReadContext, out: Outbox): boolean {
   for (const read of [...reads.submitted.values()]) {
     if (!isUnexpired(read)) reads.submitted.delete(read.ticket);
   }
-  if (reads.check !== undefined) {
-    const unexpired = [...reads.check.reads].filter(([, read]) => isUnexpired(read));
-    reads.check = { ...reads.check, reads: new Map(unexpired) };
+  for (const check of checksOf(reads)) {
+    check.reads = new Map([...check.reads].filter(([, read]) => isUnexpired(read)));
   }
   if (reads.read_index_request !== undefined) {
     reads.read_index_request.reads = reads.read_index_request.reads.filter(isUnexpired);

@@ -18,8 +18,13 @@ export interface ReadsState {
   is_suspended?: boolean;
   /** Reads that wait for the next leadership check or read index request, oldest first. */
   waiting: Read[];
-  /** The leadership check in flight. */
+  /** The latest leadership check in flight. */
   check: LeadershipCheck | undefined;
+  /**
+   * The checks in flight before `check`, oldest first, which only a distant quorum causes. The application has
+   * responded to all their reads, and each has at least the votes of the next.
+   */
+  earlier_checks?: LeadershipCheck[];
   /** The voters that confirmed the last check, and its round. The next check goes only to them at first. */
   fast_quorum: { readonly round: Round; readonly votes: Voters } | undefined;
   /** The number of each follower's latest read index request, to be confirmed by the next check. */
@@ -61,7 +66,7 @@ export interface LeadershipCheck {
   readonly entry: Entry;
   /** I: every entry that any client had seen executed when the check was sent is below this. */
   readonly index: Entry;
-  readonly reads: ReadonlyMap<ReadTicket, Read>;
+  reads: ReadonlyMap<ReadTicket, Read>;
   /** Whether the reads were submitted to the application when the check was sent. */
   readonly isAhead: boolean;
   /** The followers' read index requests that had arrived when the check was sent. */
@@ -70,6 +75,8 @@ export interface LeadershipCheck {
   recipients: Voters | undefined;
   /** The voters that confirmed, after the check was sent, that this round is their highest promise. */
   votes: Voters;
+  /** Set once its first timer has expired. New reads then no longer wait for it. */
+  is_slow?: true;
 }
 
 /** A follower's request to its leader for the read index of these reads. */

@@ -17,7 +17,7 @@ import type { Snapshot } from './snapshot.js';
  * - `progress`: the leader's stall check.
  * - `catch-up`: the delay before missing entries are fetched.
  * - `requests`: request timeouts.
- * - `probe`: retransmission of a leadership check or read index request.
+ * - `probe`: a leadership check or read index request is slow, or is retransmitted.
  * - `hand-over`: the leadership transfer timeout, on the leader and on the followers.
  */
 export const TIMER_NAMES = [

@@ -2,7 +2,7 @@ import { shareTable } from '../../core/collections/sessions.js';
 import type { ReadTicket } from '../../core/types/ids.js';
 import type { Connection, ClientsState } from '../../core/state/clients-state.js';
 import type { Candidate, LeaderState } from '../../core/state/proposer-state.js';
-import type { Read, ReadsState } from '../../core/state/reads-state.js';
+import type { LeadershipCheck, Read, ReadsState } from '../../core/state/reads-state.js';
 import type { AgentState } from '../../core/state/state.js';
 
 /**
@@ -86,10 +86,12 @@ function copyReads(reads: ReadsState): ReadsState {
   const copy = (some: readonly Read[]): Read[] => some.map((read) => ({ ...read }));
   const copyMap = (some: ReadonlyMap<ReadTicket, Read>): Map<ReadTicket, Read> =>
     new Map([...some].map(([ticket, read]) => [ticket, { ...read }]));
+  const copyCheck = (one: LeadershipCheck): LeadershipCheck => ({ ...one, reads: copyMap(one.reads) });
   return {
     ...reads,
     waiting: copy(waiting),
-    check: check && { ...check, reads: copyMap(check.reads) },
+    check: check && copyCheck(check),
+    ...(reads.earlier_checks && { earlier_checks: reads.earlier_checks.map(copyCheck) }),
     follower_requests: new Map(follower_requests),
     read_index_request: index_request && { ...index_request, reads: copy(index_request.reads) },
     submitted: copyMap(submitted),

@@ -1,3 +1,4 @@
+import type { LeadershipCheck } from '../../../../src/core/state/reads-state.js';
 import { EntryMap } from '../../../../src/core/collections/entry-map.js';
 import { ResponseCache } from '../../../../src/core/collections/response-cache.js';
 import { newNumbers, type Session, type SessionTable } from '../../../../src/core/collections/sessions.js';
@@ -98,10 +99,8 @@ function cloneClients(clients: ClientsState): ClientsState {
   Object.assign(copy.reads, {
     ...reads,
     waiting: waiting.map((read) => ({ ...read })),
-    check: check && {
-      ...check,
-      reads: new Map([...check.reads].map(([ticket, read]) => [ticket, { ...read }])),
-    },
+    check: check && copyCheck(check),
+    ...(reads.earlier_checks && { earlier_checks: reads.earlier_checks.map(copyCheck) }),
     submitted: new Map(),
     follower_requests: new Map(reads.follower_requests),
     read_index_request: reads.read_index_request && {
@@ -110,4 +109,8 @@ function cloneClients(clients: ClientsState): ClientsState {
     },
   });
   return copy;
+}
+
+function copyCheck(check: LeadershipCheck): LeadershipCheck {
+  return { ...check, reads: new Map([...check.reads].map(([ticket, read]) => [ticket, { ...read }])) };
 }

@@ -18,7 +18,12 @@ import { newClients, type ClientsState } from '../../../../src/core/state/client
 import type { AgentState } from '../../../../src/core/state/state.js';
 import { Violation } from '../../../support/violation.js';
 import type { Action } from './local.js';
-import { newReads, type Read, type ReadsState } from '../../../../src/core/state/reads-state.js';
+import {
+  newReads,
+  type LeadershipCheck,
+  type Read,
+  type ReadsState,
+} from '../../../../src/core/state/reads-state.js';
 
 type ReadIndexRetry = Action & { readonly kind: 'ask-again' };
 
@@ -77,17 +82,26 @@ export function isReadSeen(self: AgentIndex, effect: Effect): boolean {
 export function settleReads({ reads }: ClientsState, is_leader: boolean, anywhere: boolean): ClientsState {
   const clients = newClients(newResponses(false));
   clients.answers.app = 'attached';
-  const { waiting, check, read_index_request, read_index_requests, follower_requests, tickets } =
-    is_leader || anywhere ? reads : newReads(0);
+  const {
+    waiting,
+    check,
+    earlier_checks = [],
+    read_index_request,
+    read_index_requests,
+    follower_requests,
+    tickets,
+  } = is_leader || anywhere ? reads : newReads(0);
   const checks = is_leader ? reads.checks : 0;
   const old = (read: Read): Read => ({ ...read, ticks: TICKS_PER_TIMEOUT });
+  const withOldReads = (one: LeadershipCheck): LeadershipCheck => ({
+    ...one,
+    reads: new Map([...one.reads].map(([ticket, read]) => [ticket, old(read)])),
+  });
   Object.assign(clients.reads, {
     known: true,
     waiting: waiting.map(old),
-    check: check && {
-      ...check,
-      reads: new Map([...check.reads].map(([ticket, read]) => [ticket, old(read)])),
-    },
+    check: check && withOldReads(check),
+    earlier_checks: earlier_checks.map(withOldReads),
     read_index_request: read_index_request && {
       ...read_index_request,
       reads: read_index_request.reads.map(old),
@@ -118,6 +132,7 @@ export function readsKey({ clients, journal }: AgentState): string {
     known,
     waiting,
     check,
+    earlier_checks = [],
     checks,
     read_index_request,
     read_index_requests,
@@ -131,11 +146,12 @@ export function readsKey({ clients, journal }: AgentState): string {
   const shown = (some: readonly Read[]): string => some.map(knownBefore).join();
   const requests = (of: ReadonlyMap<AgentIndex, number>): string =>
     [...of].sort(([a], [b]) => a - b).join(';');
-  const out =
-    check &&
-    `${check.entry}/${check.index}/${check.votes}/${check.isAhead}/${shown([...check.reads.values()])}/${requests(check.follower_requests)}`;
+  const out = [...earlier_checks, ...(check === undefined ? [] : [check])].map(
+    (one) =>
+      `${one.entry}/${one.index}/${one.votes}/${one.isAhead}/${one.is_slow}/${shown([...one.reads.values()])}/${requests(one.follower_requests)}`,
+  );
   const pending = read_index_request && `${read_index_request.no}(${shown(read_index_request.reads)})`;
-  return `|${promised}/${tickets}/${checks}/${shown(waiting)}/${out ?? ''}/${requests(follower_requests)}/${pending ?? ''}/${read_index_requests}`;
+  return `|${promised}/${tickets}/${checks}/${shown(waiting)}/${out.join('+')}/${requests(follower_requests)}/${pending ?? ''}/${read_index_requests}`;
 }
 
 /** A follower may take any other agent for the leader. The properties must hold whichever it queries. */

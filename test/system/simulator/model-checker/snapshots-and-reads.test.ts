@@ -59,12 +59,20 @@ describe('model checker: snapshots and reads', function () {
   it('finds all states safe for two agents that serve reads', () => {
     const { violation, complete, states, sometimes } = new ModelChecker(preset('reads-2-1-2')).run();
     expect(violation).to.equal(undefined);
-    expect([complete, states]).to.deep.equal([true, 1765]);
+    expect([complete, states]).to.deep.equal([true, 4837]);
     expect(sometimes.read_served).to.be.above(0);
   });
 
+  it('finds all states safe in which a deposed leader has two checks in flight', () => {
+    const isSlow: Waypoint = (agents) => leads(agents, 0) && agents[0]?.clients.reads.check?.is_slow === true;
+    const overlaps: Waypoint = (agents) => agents[0]?.clients.reads.earlier_checks?.length === 1;
+    const { violation, states } = exploreAfter(preset('reads-3-1-2'), [isSlow, ...TAKING_OVER, overlaps]);
+    expect(violation).to.equal(undefined);
+    expect(states).to.be.above(100);
+  });
+
   for (const [name, count] of some(1, [
-    ['anywhere-2-1-2', 5_987],
+    ['anywhere-2-1-2', 7_851],
     ['anywhere-2-1-1', 19_910],
   ] as const)) {
     it(`finds all states of ${name} safe, in which followers serve reads`, () => {
@@ -97,6 +105,7 @@ describe('model checker: snapshots and reads', function () {
     ['read_before_applied', preset('reads-3-1-2'), CHOSEN, STALE_READ],
     ['unconfirmed_read_answered', preset('reads-3-1-2'), TAKING_OVER, STALE_READ],
     ['probe_number_reused', preset('reads-3-1-2'), [hasReadOnce, ...TAKING_OVER], STALE_READ],
+    ['probe_confirms_later', preset('reads-3-1-2'), [hasReadOnce, ...TAKING_OVER], STALE_READ],
     // With three agents, one vote of a peer suffices, so counting it twice has no effect.
     ['probe_votes_per_message', five, [(agents) => leads(agents, 0), ...TAKING_OVER], STALE_READ],
     ['question_number_reused', preset('anywhere-2-1-1'), [], STALE_READ],
