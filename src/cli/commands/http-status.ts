@@ -170,10 +170,11 @@ const SHOWN_VIEW = object(
     plots: object({ median_ms: { type: 'array', items: number_or_null } }),
     backup_state: object({ url: text, lag_ms: { type: 'number' }, verified_ms_ago: number_or_null }),
     versions: texts,
+    placement: text,
     alarms: text,
     calls: text,
   },
-  ['kept', 'backup_state', 'versions', 'alarms', 'calls'],
+  ['kept', 'backup_state', 'versions', 'placement', 'alarms', 'calls'],
 );
 
 let validator: Promise<Ajv2020> | undefined;

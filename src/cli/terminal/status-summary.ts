@@ -110,7 +110,7 @@ function problemText({ text, advice, command }: Problem, typed: Typist): string 
 
 /** Lists the findings that do not change the verdict, and that no problem already reports. */
 function notesOf(view: ShownView, nodes: readonly AgentStatus[]): string[] {
-  const { leader, members, kept } = view;
+  const { leader, members, kept, placement } = view;
   const reachable = members.filter(({ presence }) => presence === 'here');
   const isReachable = (address: string): boolean => reachable.some((member) => member.address === address);
   // The problems include a node's reason only if there is a leader, and if the node has sent its report.
@@ -123,6 +123,7 @@ function notesOf(view: ShownView, nodes: readonly AgentStatus[]): string[] {
       return remark !== '' && member.report?.ready === true ? [`${member.address}: ${remark}`] : [];
     }),
     ...(kept ? [...notesOnFiles(kept), ...notesOnPorts(kept), ...programNotes(kept)] : []),
+    ...(placement === undefined ? [] : [placement]),
     // The primary's own status has the same lines.
     ...(nodes.some(({ address }) => address === kept?.primary) ? [] : (kept?.costly ?? [])),
     ...nodes.flatMap((node) => warningsOf(node, isReachable)),

@@ -67,8 +67,9 @@ function Overview({ view }: { view: ClusterView }): JSX.Element {
 }
 
 /** Shows the findings that do not change the verdict. */
-function Notes({ view: { kept } }: { view: ClusterView }): JSX.Element | null {
+function Notes({ view: { kept, placement } }: { view: ClusterView }): JSX.Element | null {
   const notes = kept ? [...notesOnFiles(kept), ...notesOnPorts(kept), ...(kept.costly ?? [])] : [];
+  if (placement !== undefined) notes.push(placement);
   if (notes.length === 0) return null;
   return (
     <section aria-labelledby="notes">

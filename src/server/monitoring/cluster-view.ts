@@ -35,6 +35,8 @@ export interface ClusterView {
    * problem.
    */
   readonly versions: readonly string[];
+  /** A note if another voter would be a much faster leader. With a managed program, `kept` has such a note. */
+  readonly placement?: string | undefined;
   /** Summary of the application's alarms; empty if there are none. */
   readonly alarms: string;
   /** Summary of the application's pending calls; empty if there are none. */

@@ -17,6 +17,7 @@ import { agentOfId, idOfAgent, memberId, type AgentIndex } from '../../core/type
 import type { AgentState } from '../../core/state/state.js';
 import { CAUGHT_UP_ENTRIES, type MemberList, type MemberStatus } from '../../cluster/members/member-list.js';
 import type { PeerState } from '../../cluster/members/peer-state.js';
+import { distantLeaderNote } from './distance.js';
 import { alarmsText, NO_ALARMS } from '../../app/time/format.js';
 import { versionLines } from '../../cluster/members/version-lines.js';
 import type { ClusterView, KeptView, MemberView } from './cluster-view.js';
@@ -179,6 +180,7 @@ export class StatusCollector {
       ...(kept && { client_plots: this.#client_timeline.plots(now_ms) }),
       events: formatEvents(events),
       versions: versionLines(known),
+      placement: kept ? undefined : distantLeaderNote(known, reports, this.#options.has_key),
       alarms: alarmsText(reports.get(leader ?? 0)?.alarms ?? NO_ALARMS, Date.now()),
       calls: callsText(reports.get(leader ?? 0)?.calls ?? []),
       ...(backup && { backup: backupText(backup, Date.now()) }),

@@ -15,6 +15,7 @@ import type { MemberList } from '../../../cluster/members/member-list.js';
 import { list as listed } from '../../../common/english-list.js';
 import { phaseOf } from '../../../cluster/program/program-phase.js';
 import { quorumSize } from '../../../core/types/quorum.js';
+import { nearerMember } from '../distance.js';
 import type { Problem } from '../problem.js';
 import type { SelfReport } from '../self-report.js';
 
@@ -25,13 +26,6 @@ const RECURRING_MS = 3 * 24 * 3_600_000;
 
 /** They remain a problem for as long again as they took to occur, and at least for this long. */
 const MIN_REPORT_MS = 600_000;
-
-/**
- * A primary is distant if its round trip to a majority exceeds another member's by both this factor and this
- * time.
- */
-const DISTANT_FACTOR = 3;
-const DISTANT_MS = 30;
 
 /** Describes a failover. `time_ms` is the wall clock. */
 export function failoverText(failover: Failover, time_ms: number): string {
@@ -123,19 +117,11 @@ function lastResortNote({ members }: MemberList, reports: Reports, has_key: bool
 }
 
 /** Returns a note if another member would serve much faster as the primary. */
-function distanceNote({ members }: MemberList, reports: Reports, primary: number | null): string | undefined {
-  const own_ms = reports.get(primary ?? 0)?.majority_round_trip_ms;
-  const [nearest] = members
-    .flatMap(({ id, address }) => {
-      const { kept, ready, majority_round_trip_ms: round_trip_ms } = reports.get(id) ?? {};
-      return kept && ready && round_trip_ms !== undefined ? [{ id, address, round_trip_ms }] : [];
-    })
-    .sort((a, b) => a.round_trip_ms - b.round_trip_ms);
-  if (own_ms === undefined || nearest === undefined) return undefined;
-  const { id, address, round_trip_ms } = nearest;
-  if (own_ms < Math.max(DISTANT_FACTOR * round_trip_ms, round_trip_ms + DISTANT_MS)) return undefined;
+function distanceNote(list: MemberList, reports: Reports, primary: number | null): string | undefined {
+  const nearer = nearerMember('primary', primary, list, reports);
+  if (nearer === undefined) return undefined;
   return (
-    `The primary, node ${primary}, needs ${own_ms} ms for a round trip to a majority, and node ${id} only ` +
-    `${round_trip_ms} ms. Run "paxosd move-program ${address}", and make sure that node ${primary} has --last-resort.`
+    `${nearer.comparison} Run "paxosd move-program ${nearer.address}", ` +
+    `and make sure that node ${primary} has --last-resort.`
   );
 }
