@@ -55,7 +55,7 @@ import {
 import type { ConfigurationEntry } from './types/configuration.js';
 import type { Effect } from './types/effect.js';
 import * as election from './liveness/election.js';
-import type { Event, TimerName, NotReadyReason } from './types/event.js';
+import type { Event, NotReadyReason } from './types/event.js';
 import { nameOf } from './types/address.js';
 import { names } from './types/heartbeat.js';
 import { position, type AgentIndex, type Round } from './types/ids.js';
@@ -163,7 +163,7 @@ function handle(agent: AgentState, out: Outbox, event: Event): void {
     case 'durable':
       return onDurable(agent, event);
     case 'timer':
-      return onTimer(agent, out, event.timer);
+      return onTimer(agent, out, event);
     case 'fetched':
       return onFetched(agent, out, event);
     case 'fetch-ended':
@@ -500,8 +500,9 @@ function onNotReady(agent: AgentState, out: Outbox, not_ready: NotReadyReason | 
 
 /* --- timers --------------------------------------------------------------------------------------------- */
 
-function onTimer(agent: AgentState, out: Outbox, timer: TimerName): void {
-  switch (timer) {
+function onTimer(agent: AgentState, out: Outbox, event: Event & { type: 'timer' }): void {
+  const is_in_transit = event.is_in_transit === true;
+  switch (event.timer) {
     case 'leader':
       if (agent.proposer.term !== undefined || agent.proposer.candidate !== undefined) return;
       return election.onLeaderTimeout(agent, out);
@@ -522,9 +523,9 @@ function onTimer(agent: AgentState, out: Outbox, timer: TimerName): void {
     case 'heartbeat':
       return sendHeartbeat(agent, out);
     case 'progress':
-      return onProgressTimer(agent, out);
+      return onProgressTimer(agent, out, is_in_transit);
     case 'catch-up':
-      return catchup.onCatchUpTimer(agent, out);
+      return catchup.onCatchUpTimer(agent, out, is_in_transit);
     case 'requests':
       return expireRequests(agent, out);
     case 'probe':

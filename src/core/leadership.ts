@@ -188,14 +188,14 @@ export function onCampaignTimer(agent: AgentState, out: Outbox): void {
 
 /**
  * A leader that has stalled steps down. If it is only missing entries from before its term, it campaigns
- * again immediately.
+ * again immediately. A proposal that is still in transit has not stalled.
  */
-export function onProgressTimer(agent: AgentState, out: Outbox): void {
+export function onProgressTimer(agent: AgentState, out: Outbox, is_in_transit: boolean): void {
   const { term } = agent.proposer;
   if (term === undefined) return;
   const lacks = agent.learner.committed < term.gap;
   const has_work = lacks || term.in_flight.size > 0 || !proposer.isSettled(term);
-  const stalled = election.hasStalled(agent, has_work);
+  const stalled = election.hasStalled(agent, has_work && !is_in_transit);
   if (stalled === undefined) return out.setTimer('progress', agent.config.leader_timeout_ms);
   const onlyLacks = lacks && stalled === 'no-progress' && term.in_flight.size === 0;
   stepDown(

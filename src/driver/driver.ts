@@ -61,7 +61,9 @@ import type {
   ReplyGate,
 } from './ports.js';
 import { ProposalDeferral } from './proposal-deferral.js';
+import { RetransmissionInterval } from './retransmission-interval.js';
 import { Timers } from './timers.js';
+import { isInTransit } from './transit.js';
 import { traceEffect, traceEvent } from './trace.js';
 import { FlushAllowance } from './flush-allowance.js';
 
@@ -167,6 +169,7 @@ export class Driver {
   readonly #deferral: ProposalDeferral;
   readonly #attachments: AttachmentGate | undefined;
   readonly #timers: Timers;
+  readonly #retransmission: RetransmissionInterval;
   readonly #staleness: Staleness;
   readonly #step: (event: Event) => Iterable<Effect>;
   readonly #connections = new Map<ConnectionId, ClientPort>();
@@ -211,6 +214,7 @@ export class Driver {
         onFailed: (text) => this.#stopped || options.limited_log('warn', 'attachment-unavailable', text),
       });
     this.#capacity = options.consumer?.serves_clients === false ? undefined : new AppCapacity(state, now_ms);
+    this.#retransmission = new RetransmissionInterval(state, now_ms);
     this.#staleness = new Staleness(state.clients.reads, ports.clock);
     this.#batch_timers = new BatchTimers(after, () => this.#begin());
     const { heartbeat_ms, leader_timeout_ms } = state.config;
@@ -241,8 +245,9 @@ export class Driver {
       timer === 'progress' && this.#attachments?.prolongsProgress() === true
         ? leader_timeout_ms
         : this.#allowance.extend(timer, state.election, flush_ms, leader_timeout_ms);
-    if (extension_ms > 0) this.#timers.set(timer, extension_ms, extension_ms);
-    else this.dispatch({ type: 'timer', timer });
+    if (extension_ms > 0) return this.#timers.set(timer, extension_ms, extension_ms);
+    const is_in_transit = ports.connections !== undefined && isInTransit(timer, state, ports.connections);
+    this.dispatch({ type: 'timer', timer, ...(is_in_transit && { is_in_transit }) });
   }
 
   /** The leader's process has exited, so the leader timeout expires early. */
@@ -332,6 +337,7 @@ export class Driver {
       callbacks.onCommitted(committed);
     }
     this.#gate.observe(state);
+    this.#retransmission.observe();
     if (journal.held && !this.#hasStopped() && this.mayBegin()) journal.release();
     callbacks.onHandled();
   }
@@ -469,13 +475,27 @@ export class Driver {
   writing(): void {
     if (this.#stopped) return;
     this.#batch_timers.clear();
-    const { ports, consumer } = this.#options;
+    const { ports } = this.#options;
     ports.clock.during(() => {
-      // The primary of a program may be on any voter, and must not wait for a deferred proposal.
-      if (this.#gate.batched > 0 && consumer?.serves_clients !== false) this.#deferral.beginGroup();
+      if (this.#gate.batched > 0) this.#beginGroup();
       this.#gate.sendBatch();
       ports.flush();
     });
+  }
+
+  #beginGroup(): void {
+    const { consumer } = this.#options;
+    // The primary of a program may be on any voter, and must not wait for a deferred proposal.
+    if (consumer?.serves_clients !== false) this.#deferral.beginGroup();
+    this.#retransmission.onSent();
+    if (this.#retransmission.is_idle && this.#timers.isRunning('accept')) this.#setAcceptTimer();
+  }
+
+  /** An idle leader's timer shares the wake-ups of its other periodic work. */
+  #setAcceptTimer(): void {
+    const interval_ms = this.#retransmission.next_ms();
+    if (this.#retransmission.is_idle) this.#timers.set('accept', interval_ms, interval_ms);
+    else this.#timers.setExactly('accept', interval_ms);
   }
 
   /** At shutdown, sends `stopping` to the clients that have pending requests. */
@@ -561,9 +581,7 @@ export class Driver {
       case 'close':
         return this.#reply(effect.connection, undefined);
       case 'set-timer':
-        if (effect.timer === 'leader') this.#probe.onMessage();
-        this.#allowance.onSet(effect.timer);
-        return this.#timers.set(effect.timer, effect.min_ms, effect.max_ms);
+        return this.#setTimer(effect);
       case 'clear-timer':
         return this.#timers.clear(effect.timer);
       case 'load':
@@ -606,6 +624,13 @@ export class Driver {
           effect.details,
         );
     }
+  }
+
+  #setTimer({ timer, min_ms, max_ms }: Effect & { type: 'set-timer' }): void {
+    if (timer === 'accept') return this.#setAcceptTimer();
+    if (timer === 'leader') this.#probe.onMessage();
+    this.#allowance.onSet(timer);
+    this.#timers.set(timer, min_ms, max_ms);
   }
 
   /**
@@ -732,6 +757,16 @@ export class Driver {
     this.#fetched = undefined;
     this.dispatch(fetched);
     this.#holdFetch();
+    this.#endRedundantFetch(fetched.peer);
+  }
+
+  /** A stream that has overtaken the leader's connection would carry the same entries over the same link. */
+  #endRedundantFetch(peer: AgentIndex): void {
+    const { state, ports } = this.#options;
+    if (this.#fetch === undefined || this.#fetch_waits.size > 0 || ports.connections === undefined) return;
+    if (isInTransit('catch-up', state, ports.connections)) {
+      this.#endFetch(peer, 'the next entries are arriving from the leader');
+    }
   }
 
   /** Pauses a stream that outruns the disk, to bound the unflushed records. */

@@ -95,6 +95,12 @@ export interface ClientPort {
   close(): void;
 }
 
+/** The TCP connections that carry large messages: see `AgentTransport` in src/net. */
+export interface PeerConnections {
+  isSending(to: AgentIndex, round: number, entry: number): boolean;
+  isReceiving(from: AgentIndex, entry: number): boolean;
+}
+
 /**
  * The driver's access to time, randomness and the network. A node provides the real ones
  * (`src/server/node-ports.ts`), and the simulator provides its own.
@@ -111,6 +117,8 @@ export interface Ports {
   /** Queues a message. It may be held until `flush`, to share a datagram with others to the same agent. */
   send(to: AgentIndex, message: PeerMessage, alone: boolean): void;
   flush(): void;
+  /** Absent if the transport has no connections. */
+  readonly connections?: PeerConnections | undefined;
   /** Calls `done` once all input received so far has been handled. */
   drain(done: () => void): void;
   /** Checks whether a process listens on an agent's port. Returns a function that cancels the check. */

@@ -64,6 +64,18 @@ export class Timers {
     } else if (timer.cancel === undefined || timer.wakes_ms > timer.deadline_ms) this.#arm(name, timer);
   }
 
+  /** Like `set`, but even a periodic timer does not expire early. */
+  setExactly(name: TimerName, ms: number): void {
+    const timer = this.#timers.get(name);
+    if (timer === undefined || this.#stopped) return;
+    timer.deadline_ms = this.#options.now_ms() + ms;
+    this.#arm(name, timer);
+  }
+
+  isRunning(name: TimerName): boolean {
+    return this.#timers.get(name)?.deadline_ms !== undefined;
+  }
+
   clear(name: TimerName): void {
     const timer = this.#timers.get(name);
     if (timer !== undefined) timer.deadline_ms = undefined;

@@ -117,7 +117,7 @@ export function newClientPort(parts: ClientPortOptions): ClientListener {
     onEmpty: (connection) => application.empty(connection),
     isBusy,
     isWatching: (connection) => watches.has(connection.id),
-    redeem: (connection, ticket) => socket.redeem(connection, ticket),
+    redeem: (connection, ticket, received) => socket.redeem(connection, ticket, received),
     acceptTunnel: parts.replication.acceptTunnel,
     batch: (handle) => driver.batch(handle),
     settle: () => driver.settle(),

@@ -20,7 +20,7 @@ export interface NodePortsOptions {
   /** This node's resolved listen address. */
   readonly here: LocalEndpoint;
   readonly clock: Clock;
-  readonly socket: Pick<AgentSocket, 'flush' | 'drain'>;
+  readonly socket: Pick<AgentSocket, 'flush' | 'drain' | 'isSending' | 'isReceiving'>;
   readonly peers: Pick<Ports, 'send'> & { flush_ms(): number };
 }
 
@@ -36,6 +36,7 @@ export function nodePorts({ state, here, clock, socket, peers }: NodePortsOption
     random: Math.random,
     send: (to, message, alone) => peers.send(to, message, alone),
     flush: () => socket.flush(),
+    connections: socket,
     drain: (done) => void socket.drain().then(done),
     queryPort: (agent, onAnswer) => probePort(here, place(agent), onAnswer),
     quorumFlush_ms: () => peers.flush_ms(),

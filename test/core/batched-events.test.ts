@@ -27,7 +27,7 @@ describe('core, batched events (docs/design/architecture.md)', () => {
 
     const votes = [0, 1, 2, 3, 4].map((e) => accepted(e, 1, decree(`v${e}`, 65537, e + 1)));
     expect(sent(one_by_one)).to.eql(votes.map((message) => ({ to: 1, message })));
-    expect(sent(batched)).to.eql([{ to: 1, message: { ...votes[4], preceding: 4 } }]);
+    expect(sent(batched)).to.eql([{ to: 1, message: votes[4] }]);
     expect(JSON.stringify(several.acceptor)).to.equal(JSON.stringify(single.acceptor));
     expect(several.learner.committed).to.equal(4);
     expect(several.learner.sessions).to.eql(single.learner.sessions);
@@ -57,7 +57,7 @@ describe('core, batched events (docs/design/architecture.md)', () => {
     expect(state.learner.committed).to.equal(2);
   });
 
-  it('combines votes only for consecutive new entries of one round', () => {
+  it('covers only adjacent acceptances of one round in a vote', () => {
     const state = newAgent(config(0));
     step(state, from(1, acceptRequest(4, 1, decree('v4'))));
     const proposals = [
@@ -76,9 +76,22 @@ describe('core, batched events (docs/design/architecture.md)', () => {
       { from: 0, to: 1, round: 1, alone: false },
       { from: 4, to: 4, round: 1, alone: true },
       { from: 3, to: 3, round: 1, alone: false },
-      { from: 5, to: 5, round: 1, alone: false },
+      { from: 3, to: 5, round: 1, alone: false },
       { from: 6, to: 7, round: 4, alone: false },
     ]);
+  });
+
+  it("repeats its earlier votes in each new one, back to the leader's commit index", () => {
+    const one = new OneAgent(0);
+    const precedingOf = (e: number, committed: number): number | undefined =>
+      one
+        .message(1, acceptRequest(e, 1, decree(`v${e}`, 65537, e + 1), committed))
+        .sent(MessageType.Accepted)[0]?.preceding;
+    expect([0, 1, 2].map((e) => precedingOf(e, 0))).to.eql([0, 1, 2]);
+    expect(precedingOf(3, 2), 'after a commit').to.equal(1);
+    expect(precedingOf(5, 2), 'after a hole').to.equal(0);
+    expect(precedingOf(4, 2), 'in the hole').to.equal(2);
+    expect(precedingOf(6, 2), 'after the hole was filled').to.equal(4);
   });
 
   it('counts a combined vote for exactly the entries that it covers', () => {

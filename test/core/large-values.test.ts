@@ -128,17 +128,13 @@ describe('core, large values (spec.md, "Large values")', () => {
       expect(one.committed).to.equal(4);
     });
 
-    it("extends the leader's progress timeout while a large value is in flight", () => {
-      const ticksUntilStepDown = (one: OneAgent): number => {
-        let ticks = 0;
-        while (one.state.proposer.term !== undefined) {
-          one.timer('progress');
-          ticks++;
-        }
-        return ticks;
-      };
-      const small = ticksUntilStepDown(submitLarge('small'));
-      expect(ticksUntilStepDown(submitLarge().step(transportOpen))).to.be.above(3 * small);
+    it('does not count the time in transit towards a stall', () => {
+      const one = submitLarge().step(transportOpen);
+      for (let ticks = 0; ticks < 20; ticks++) {
+        one.step({ type: 'timer', timer: 'progress', is_in_transit: true });
+      }
+      expect(one.timer('progress').timer('progress').of('step-down')).to.be.empty;
+      expect(one.timer('progress').of('step-down')).to.have.length(1);
     });
 
     it('rejects a vote without a value if it is for a small value or for another request', () => {
@@ -172,9 +168,9 @@ describe('core, large values (spec.md, "Large values")', () => {
       expect(one.sent(MessageType.Accepted)).to.deep.equal([accepted(0, 5, decree(long))]);
       one.state.learner.configuration = { cluster: 'a name', format: 2 };
       one.message(2, acceptRequest(1, 5, decree(long)));
-      expect(one.sent(MessageType.Accepted)).to.deep.equal([accepted(1, 5, decree(''))]);
+      expect(one.sent(MessageType.Accepted)).to.deep.equal([accepted(1, 5, decree(''), 1)]);
       one.message(2, acceptRequest(2, 5, decree(long.slice(1))));
-      expect(one.sent(MessageType.Accepted)).to.deep.equal([accepted(2, 5, decree(long.slice(1)))]);
+      expect(one.sent(MessageType.Accepted)).to.deep.equal([accepted(2, 5, decree(long.slice(1)), 2)]);
       const leader = submitLarge(long);
       expect(leader.accept(0, '', leader.session, 1).committed).to.equal(1);
     });

@@ -140,7 +140,7 @@ describe('driver (spec.md, "Durability")', () => {
     expect([...appended, journal.appended]).to.eql([0, MAX_EVENTS_PER_STEP, 2 * MAX_EVENTS_PER_STEP, count]);
     durable();
     expect(sent.map(entriesOf)).to.have.length(3);
-    expect(sent.flatMap(entriesOf)).to.eql(Array.from({ length: count }, (_, e) => e));
+    expect(sent.map(entriesOf).at(-1)).to.eql(Array.from({ length: count }, (_, e) => e));
     driver.stop();
   });
 

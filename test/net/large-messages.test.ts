@@ -37,6 +37,8 @@ describe('net: messages larger than a frame', () => {
     readonly messages: Inbox<{ from: AgentIndex; message: PeerMessage }>;
     readonly drops: Inbox<DropCode>;
     readonly closed: Inbox<unknown>;
+    /** The tickets that were presented again. */
+    readonly acknowledgements: Inbox<string>;
     readonly clock: ManualClock;
     readonly lines: Inbox<LogLine>;
   }
@@ -45,6 +47,8 @@ describe('net: messages larger than a frame', () => {
     const messages: Node['messages'] = new Inbox('messages');
     const drops: Node['drops'] = new Inbox('drops');
     const closed = new Inbox<unknown>('closed connections');
+    const acknowledgements = new Inbox<string>('acknowledgements');
+    const presented = new Set<string>();
     const clock = new ManualClock();
     const { log, lines } = recordingLog();
     const socket = new AgentSocket({
@@ -65,14 +69,18 @@ describe('net: messages larger than a frame', () => {
       onEnded: () => undefined,
       onClosed: (connection) => closed.push(connection),
       onRefused: () => undefined,
-      redeem: (connection, ticket) => socket.redeem(connection, ticket),
+      redeem: (connection, ticket, received) => {
+        if (presented.has(ticket)) acknowledgements.push(ticket);
+        presented.add(ticket);
+        return socket.redeem(connection, ticket, received);
+      },
       log,
     });
     cleanups.push(async () => {
       await socket.close();
       await listener.close(0);
     });
-    return { socket, listener, messages, drops, closed, clock, lines };
+    return { socket, listener, messages, drops, closed, acknowledgements, clock, lines };
   }
 
   const large = (entry: number): PeerMessage => acceptRequest(entry, 1, decree('x'.repeat(LENGTH)));
@@ -178,21 +186,55 @@ describe('net: messages larger than a frame', () => {
       await within(raw.ended, 'the connection to close');
     });
 
-    it('limits retransmissions while much data is unacknowledged', async () => {
+    /** Returns a connected mock peer, and a function that returns the entries that a retransmission writes. */
+    async function connected() {
       const { node, ticket, presentTicket } = await offered();
       const raw = await presentTicket();
       await raw.lines.next();
-      const count = async (): Promise<number> => {
-        const before = raw.lines.all.length;
-        for (let entry = 1; entry <= 30; entry++) node.socket.send(PEER, large(entry), true);
-        await node.socket.drain();
-        await raw.lines.until(() => raw.lines.all.length >= before + 5, 'the first of them');
-        return raw.lines.all.length - before;
+      let marker = 1_000;
+      const repeat = async (...entries: number[]): Promise<unknown[]> => {
+        for (const entry of [...entries, ++marker]) node.socket.send(PEER, large(entry), true);
+        const written: unknown[] = [];
+        while (written.at(-1) !== marker) written.push((await raw.lines.next())['entry']);
+        return written.slice(0, -1);
       };
-      expect(await count()).to.be.within(5, 7);
-      raw.write(`${empty(peer_address, ticket)}\n`);
-      await node.socket.drain();
-      expect(await count(), 'after the acknowledgement').to.be.within(5, 7);
+      const acknowledge = async (received?: number): Promise<void> => {
+        const message = { type: MessageType.Empty, ticket, ...(received !== undefined && { received }) };
+        raw.write(`${encodeMessage(message, peer_address)}\n`);
+        await node.acknowledgements.next();
+      };
+      return { node, repeat, acknowledge };
+    }
+
+    it('repeats a message only after the byte count of the peer has passed its end', async () => {
+      const { repeat, acknowledge } = await connected();
+      expect(await repeat(2, 3)).to.eql([2, 3]);
+      expect(await repeat(2, 3)).to.eql([]);
+      const end_bytes = `${empty(self)}\n${encodeMessage(large(2), self)}\n`.length;
+      await acknowledge(end_bytes - 1);
+      expect(await repeat(2, 3), 'one byte is missing').to.eql([]);
+      await acknowledge(end_bytes);
+      expect(await repeat(2, 3)).to.eql([2]);
+    });
+
+    it('repeats a message for a peer without byte counts once the connection is quiet', async () => {
+      const { node, repeat, acknowledge } = await connected();
+      await repeat(2);
+      await acknowledge();
+      expect(await repeat(2)).to.eql([]);
+      await acknowledge();
+      node.clock.time_ms += 250;
+      expect(await repeat(2)).to.eql([2]);
+    });
+
+    it('repeats it after two seconds if that connection is never quiet', async () => {
+      const { node, repeat, acknowledge } = await connected();
+      await repeat(2);
+      for (let waited_ms = 200; waited_ms <= 2_200; waited_ms += 200) {
+        node.clock.time_ms += 200;
+        await acknowledge();
+        expect(await repeat(2), `after ${waited_ms} ms`).to.eql(waited_ms > 2_000 ? [2] : []);
+      }
     });
 
     it('exempts the connection from the client limit and the idle timeout', async () => {
@@ -249,7 +291,11 @@ describe('net: messages larger than a frame', () => {
         texts.map((text) => [PEER, text]),
       );
       expect(await node.drops.next()).to.equal('datagram-forged');
-      expect(await lines.next(), 'the acknowledgement').to.equal(shown);
+      const acknowledgement = encodeMessage(
+        { type: MessageType.Empty, ticket: 'abc', received: all.length },
+        self,
+      );
+      await lines.until(() => lines.all.includes(acknowledgement), 'the acknowledgement of all bytes');
       expect(connections.all).to.have.length(1);
     });
 

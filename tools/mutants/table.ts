@@ -53,12 +53,81 @@ export const PROTOCOL_MUTANTS = {
     ['core/safety/recovery', "case 'used':", '$& if ($on) return;'],
   ],
   vote_over_a_hole: [
-    'A merged vote also covers entries in between that were not accepted.',
+    'A cumulative vote also covers entries in between that were not accepted.',
+    ['core/state/outbox', 'earlier.owner !== leader)', '$& if (!$on || earlier !== undefined)'],
+  ],
+  vote_over_a_round: [
+    'A cumulative vote also covers entries that were accepted in another round, from another leader.',
+    ['core/state/outbox', 'break;', 'if (!$on || earlier === undefined) $&'],
+  ],
+  vote_omits_by_bytes: [
+    'A vote omits a value that is long in bytes, but not in characters.',
+    ['core/types/value', 'textOf(value).length > limit', '$on || $&'],
+  ],
+  repeated_in_transit: [
+    'A message is written again to the connection that still holds it.',
+    ['net/agents/agent-transport', 'if (may_be_repeated', '$& && !$on'],
+  ],
+  arrival_unnoticed: [
+    'A proposal is never repeated on the connection that has delivered it, although its vote may be lost.',
     [
-      'core/state/outbox',
-      'requested.entry === joint.last.entry + 1',
-      '($on ? requested.entry > joint.last.entry : $&)',
+      'net/agents/large-value-sender',
+      'this.#isBusy(now_ms) && this.#in_transit.holds(',
+      '($on && this.#end !== undefined) || $&',
     ],
+  ],
+  closed_connection_holds: [
+    'The messages that were lost with a connection still count as in transit.',
+    [
+      'net/agents/large-value-sender',
+      'const LINE_FEED',
+      'const lost = new WeakMap<object, MessagesInTransit>(); $&',
+    ],
+    [
+      'net/agents/large-value-sender',
+      'this.#end?.destroy();',
+      '$& if ($on && this.#end) lost.set(this, this.#in_transit);',
+    ],
+    [
+      'net/agents/large-value-sender',
+      'entry: number, now_ms: number): boolean { return',
+      '$& lost.get(this)?.holds(type, round, entry) === true ||',
+    ],
+  ],
+  count_outlives_connection: [
+    'The byte count of a replaced connection acknowledges the data of the new one.',
+    ['net/agents/large-value-receiver', 'const NEWLINE', 'const counts = new WeakMap<object, number>(); $&'],
+    [
+      'net/agents/large-value-receiver',
+      'this.#received_bytes += chunk.length;',
+      `if ($on) this.#received_bytes = counts.get(this.#options) ?? 0;
+        $& counts.set(this.#options, this.#received_bytes);`,
+    ],
+  ],
+  fetches_in_transit: [
+    "A follower fetches the entries that the leader's connection is delivering.",
+    ['driver/transit', 'election.leader !== undefined', '!$on && $&'],
+  ],
+  hole_never_fetched: [
+    "A follower fetches nothing while the leader's connection is busy, even if that has passed a missing entry.",
+    ['net/agents/agent-transport', 'peer.streamed_entry < entry', '($on || $&)'],
+  ],
+  transit_is_a_stall: [
+    'A leader steps down although its oldest proposal is still in transit.',
+    ['driver/transit', "timer === 'progress'", '!$on && $&'],
+  ],
+  repeats_are_progress: [
+    'A leader that receives no votes does not step down while its retransmissions are in transit.',
+    ['net/agents/large-value-sender', 'repeats < AWAITED_TRANSMISSIONS', '($on || $&)'],
+  ],
+  interval_without_back_off: [
+    'The retransmission interval stays short while nothing is chosen.',
+    ['driver/retransmission-interval', 'this.#last?.committed === learner.committed', '!$on && $&'],
+  ],
+  interval_short_when_idle: [
+    'An idle leader keeps the measured retransmission interval.',
+    ['driver/retransmission-interval', '.size ?? 0) === 0', '$& && !($on && this.#mean_ms !== undefined)'],
+    ['driver/retransmission-interval', ': usual_ms;', '$& if ($on) return usual_ms;'],
   ],
   duplicates_counted: [
     'A vote that arrives twice counts twice.',

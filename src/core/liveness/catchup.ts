@@ -55,12 +55,12 @@ function scheduleFetch(agent: CatchupContext, out: Outbox): void {
   out.setTimer('catch-up', config.catch_up_ms);
 }
 
-/** Opens a stream unless the missing entries arrived during the wait. */
-export function onCatchUpTimer(agent: CatchupContext, out: Outbox): void {
+/** Opens a stream unless the missing entries arrived during the wait, or the next one is about to. */
+export function onCatchUpTimer(agent: CatchupContext, out: Outbox, is_in_transit: boolean): void {
   const { catchup, learner } = agent;
   const { awaited } = catchup;
   catchup.awaited = undefined;
-  if (awaited !== undefined && learner.committed < awaited) startFetch(agent, out);
+  if (awaited !== undefined && learner.committed < awaited && !is_in_transit) startFetch(agent, out);
   else scheduleFetch(agent, out);
 }
 

@@ -15,9 +15,6 @@ type ElectionContext = Pick<AgentState, 'config' | 'election' | 'proposer' | 'le
 /** A leader steps down after this many leader timeouts without progress. */
 const MAX_STALLED_TICKS = 2;
 
-/** The same limit while large values are in flight, since a slow network may need seconds for them. */
-const MAX_STALLED_TICKS_LARGE = 12;
-
 /**
  * At startup a leader may already exist, so the agent waits for one leader timeout, unless it is the only
  * voter.
@@ -234,7 +231,6 @@ export function hasStalled(agent: AgentState, has_work: boolean): 'no-progress' 
   election.gained = gained;
   election.durable = journal.durable;
   election.idle_ticks = diskWaits || is_stalled ? election.idle_ticks + 1 : 0;
-  const carriesLarge = !diskWaits && (proposer.term?.large_length ?? 0) > 0;
-  if (election.idle_ticks <= (carriesLarge ? MAX_STALLED_TICKS_LARGE : MAX_STALLED_TICKS)) return undefined;
+  if (election.idle_ticks <= MAX_STALLED_TICKS) return undefined;
   return diskWaits ? 'silent-disk' : 'no-progress';
 }

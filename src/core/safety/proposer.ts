@@ -360,15 +360,9 @@ function countVote(
   return true;
 }
 
-/**
- * The voter may have measured the value in bytes of JSON text, up to this many per character, where this
- * agent counts characters.
- */
-const MOST_PER_CHARACTER = 6;
-
 /** Whether a vote is for this proposal. A vote may omit a long value, which its round identifies. */
 function isNamed({ decree }: InflightProposal, { request, value }: Accepted): boolean {
-  const is_left_out = value === '' && decree.value.length > MAX_VOTED_LENGTH / MOST_PER_CHARACTER;
+  const is_left_out = value === '' && decree.value.length > MAX_VOTED_LENGTH;
   return is_left_out ? sameRequest(decree, request) : sameDecree(decree, decreeOf(request, value));
 }
 

@@ -2,23 +2,27 @@ import { requestOf } from '../types/decree.js';
 import { mustBeDurable } from '../types/durability.js';
 import type { ClientReply, Effect } from '../types/effect.js';
 import type { TimerName } from '../types/event.js';
-import { position, type AgentIndex, type ConnectionId, type Entry, type Position } from '../types/ids.js';
-import { MAX_VOTED_LENGTH } from '../types/limits.js';
+import {
+  entry as entryOf,
+  position,
+  type AgentIndex,
+  type ConnectionId,
+  type Position,
+} from '../types/ids.js';
+import { MAX_ENTRIES_IN_FLIGHT, MAX_VOTED_LENGTH } from '../types/limits.js';
 import { MessageType, type Accepted, type AcceptRequest, type PeerMessage } from '../types/message.js';
 import type { NoteCode } from '../types/note-codes.js';
 import type { JournalRecord } from '../types/record.js';
-import { fitsDatagram } from '../types/value.js';
+import { exceedsCharacters, fitsDatagram } from '../types/value.js';
 import { isOlder } from './releases.js';
 import type { AgentState } from './state.js';
 
 type Details = Readonly<Record<string, string | number | boolean>>;
 
-/** Acceptances of consecutive entries that are reported in one Accepted. */
-interface JointVote {
+/** A vote that is not sent yet, because the vote for the next entry may replace it. */
+interface PendingVote {
   readonly to: AgentIndex;
-  readonly first: Entry;
-  /** The AcceptRequest for the last of them. */
-  last: AcceptRequest;
+  requested: AcceptRequest;
 }
 
 /**
@@ -30,10 +34,11 @@ export class Outbox {
   /** The last `set-timer` effect, unless a timer was cleared since. */
   private timer: (Effect & { type: 'set-timer' }) | undefined;
 
-  /** The acceptances of this step that have not been reported to the leader yet. */
-  private joint: JointVote | undefined;
+  private pending_vote: PendingVote | undefined;
 
-  constructor(private readonly agent: Pick<AgentState, 'config' | 'journal' | 'learner' | 'older'>) {}
+  constructor(
+    private readonly agent: Pick<AgentState, 'config' | 'journal' | 'learner' | 'older' | 'acceptor'>,
+  ) {}
 
   /**
    * Appends a record and returns its position. The commit index is written before any other record, so that a
@@ -77,21 +82,20 @@ export class Outbox {
   }
 
   /**
-   * Votes for an AcceptRequest. Votes for consecutive entries within one step are merged into one Accepted,
-   * which is sent at the end of the step (spec.md, "On AcceptRequest(e, r, d) from p").
+   * Votes for an AcceptRequest. A vote also covers the adjacent earlier acceptances, so of the votes for
+   * consecutive entries within one step, only the last is sent (spec.md, "On AcceptRequest(e, r, d) from p").
    */
   vote(to: AgentIndex, requested: AcceptRequest): void {
-    const { joint } = this;
-    if (
-      joint?.to === to &&
-      joint.last.round === requested.round &&
-      requested.entry === joint.last.entry + 1
-    ) {
-      joint.last = requested;
-      return;
+    const pending = this.pending_vote;
+    const is_next =
+      pending?.to === to &&
+      pending.requested.round === requested.round &&
+      requested.entry === pending.requested.entry + 1;
+    if (is_next) pending.requested = requested;
+    else {
+      this.endVote();
+      this.pending_vote = { to, requested };
     }
-    this.endVote();
-    this.joint = { to, first: requested.entry, last: requested };
   }
 
   /** Repeats a vote, in its own datagram. */
@@ -106,7 +110,8 @@ export class Outbox {
    */
   private accepted(to: AgentIndex, requested: AcceptRequest, preceding = 0): Accepted {
     const { request, entry, round, value } = requested;
-    const is_left_out = !fitsDatagram(value) || (value.length > MAX_VOTED_LENGTH && this.#leavesOut(to));
+    const is_left_out =
+      !fitsDatagram(value) || (exceedsCharacters(value, MAX_VOTED_LENGTH) && this.#leavesOut(to));
     const voted = is_left_out ? '' : value;
     return { type: MessageType.Accepted, request: requestOf(request), entry, round, value: voted, preceding };
   }
@@ -119,13 +124,29 @@ export class Outbox {
     return this.agent.learner.configuration !== undefined && !isOlder(this.agent, to);
   }
 
-  /** Sends the pending merged vote, if any. */
+  /** Sends the pending vote, if any. */
   endVote(): void {
-    const { joint } = this;
-    if (joint === undefined) return;
-    this.joint = undefined;
-    const { to, first, last } = joint;
-    this.send(to, this.accepted(to, last, last.entry - first));
+    if (this.pending_vote === undefined) return;
+    const { to, requested } = this.pending_vote;
+    this.pending_vote = undefined;
+    this.send(to, this.accepted(to, requested, this.#countPreceding(to, requested)));
+  }
+
+  /**
+   * The number of entries immediately before this one that are accepted from the same leader in the same round,
+   * and for which it may still need votes. Repeating them means that a lost Accepted costs no timeout. They are
+   * durable when the vote is sent, because it waits for all records.
+   */
+  #countPreceding(leader: AgentIndex, { entry, round, committed }: AcceptRequest): number {
+    const { accepted } = this.agent.acceptor;
+    const most = Math.min(entry - committed, MAX_ENTRIES_IN_FLIGHT);
+    let count = 0;
+    while (count < most) {
+      const earlier = accepted.get(entryOf(entry - count - 1));
+      if (earlier?.round !== round || earlier.owner !== leader) break;
+      count++;
+    }
+    return count;
   }
 
   /** Sends a message to each of `agents` that satisfies `wanted`, except this agent. */

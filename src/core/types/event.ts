@@ -59,7 +59,8 @@ export type Event =
   | { readonly type: 'message'; readonly from: AgentIndex; readonly message: PeerMessage }
   /** Every record up to `position` is on disk. */
   | { readonly type: 'durable'; readonly position: Position }
-  | { readonly type: 'timer'; readonly timer: TimerName }
+  /** With `is_in_transit`, a connection is still carrying the data for which the timer has waited. */
+  | { readonly type: 'timer'; readonly timer: TimerName; readonly is_in_transit?: true }
   /** A batch of chosen entries from `entry` on, streamed by a peer in response to `fetch`. */
   | {
       readonly type: 'fetched';

@@ -96,10 +96,10 @@ export const MAX_AGENTS = 31;
 /* The remaining constants bound memory and work. They may safely differ between agents. */
 
 /**
- * Once all members support it, an Accepted message omits a value longer than this. For shorter values,
- * echoing the value is cheaper.
+ * Once all members support it, an Accepted message omits a value of more characters than this. It cannot be
+ * lowered: the leaders of all releases since 0.2.0 ignore a vote that omits a shorter value.
  */
-export const MAX_VOTED_LENGTH = 16 * 1024;
+export const MAX_VOTED_LENGTH = 2_730;
 
 /** Entries that a leader has proposed and not yet seen chosen. */
 export const MAX_ENTRIES_IN_FLIGHT = 1024;

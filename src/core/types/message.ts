@@ -361,6 +361,8 @@ export const MESSAGES = {
      * there.
      */
     ticket: optional(TEXT),
+    /** Extension: with a repeated ticket, the number of bytes that have arrived on that connection. */
+    received: optional(counter()),
     /** Extension: a greeting, as its difference from an earlier one (spec.md, "Short greetings"). */
     repeat: optional(TEXT),
   },

@@ -95,6 +95,11 @@ export function fitsDatagram(value: Value): boolean {
   return isShort(length) || (length <= MAX_VALUE_COST + 2 && costOf(value) <= MAX_VALUE_COST);
 }
 
+/** Whether a value has more characters than `limit`. A raw value has up to six bytes for each, and two quotes. */
+export function exceedsCharacters(value: Value, limit: number): boolean {
+  return value.length > limit && (value.length > 6 * limit + 2 || textOf(value).length > limit);
+}
+
 /** Whether a value can be admitted at all. */
 export function fitsLog(value: Value): boolean {
   return value.length * 6 <= MAX_LARGE_VALUE_COST || costOf(value) <= MAX_LARGE_VALUE_COST;

@@ -12,6 +12,7 @@
  *
  * - Delivery is best effort. A message may be dropped or reordered, and the sender is not told, because the
  *   core retransmits. Sending therefore never blocks, and every queue is bounded.
+ * - A message is never written to a connection that still holds it (`messages-in-transit.ts`).
  * - `onMessage` receives only validated messages that come from a member's address and name that member as
  *   their sender. From an unknown address, only a full greeting is examined.
  * - Heartbeats, Prepares and greetings bypass the throttle for unreachable peers, and have their own
@@ -40,6 +41,7 @@ import { errorCode } from '../../common/errors.js';
 import { limitedLog, type Log } from '../../common/logging.js';
 import { PeerTable, type Route } from './peer-table.js';
 import { UnknownSenders, type OnUnknownSender, type OnUnknownSource } from './unknown-senders.js';
+import { addToRanges, type MessageRange } from './messages-in-transit.js';
 import { newPeer, type Peer } from './peer.js';
 import { SendQueue, type Lane } from './send-queue.js';
 import { unbatched, type Batch } from '../common/batch.js';
@@ -181,7 +183,7 @@ export class AgentTransport {
       joiner: this.#joiner,
       onLarge: (from, bytes) => {
         this.received++;
-        this.#receiveFrom(from, bytes);
+        this.#receiveFrom(from, bytes, true);
       },
       onUnread: (code, text, sender) => {
         // During a replacement at the same address, either member may send while this node expects the other.
@@ -209,16 +211,17 @@ export class AgentTransport {
 
   /**
    * Returns whether `ticket` was offered to the peer at `end`. If so, the connection now carries large
-   * messages to that peer.
+   * messages to that peer. On such a connection, `received` acknowledges that many bytes.
    */
-  redeem(end: StreamEnd, ticket: string): boolean {
+  redeem(end: StreamEnd, ticket: string, received?: number): boolean {
     if (this.state !== 'bound') return false;
     const hello = Buffer.from(`${encodeMessage({ type: MessageType.Empty }, this.#name)}\n`);
     return this.#peers.all.some(
       ({ index, address, largeSender }) =>
         (end.agent === undefined
           ? end.remote.startsWith(formatAddress({ ...address, port: '' }))
-          : end.agent === String(idOfAgent(index))) && largeSender.redeem(end, ticket, hello, this.#now_ms()),
+          : end.agent === String(idOfAgent(index))) &&
+        largeSender.redeem(end, { ticket, received }, hello, this.#now_ms()),
     );
   }
 
@@ -238,6 +241,25 @@ export class AgentTransport {
     return false;
   }
 
+  /** Whether a proposal is on its way to the peer over TCP, and has not been repeated there more than once. */
+  isSending(to: AgentIndex, round: number, entry: number): boolean {
+    return this.#peers.find(to)?.largeSender.isDelivering(round, entry, this.#now_ms()) === true;
+  }
+
+  /**
+   * Whether the peer's proposal for an entry may be on its way over TCP. Proposals are written in the order of
+   * their entries, so once a later one has arrived, this one was lost or took another path.
+   */
+  isReceiving(from: AgentIndex, entry: number): boolean {
+    const peer = this.#peers.find(from);
+    return peer?.largeReceiver.is_delivering === true && peer.streamed_entry < entry;
+  }
+
+  /** Whether messages for the peer queue up in its connection. */
+  hasBacklog(to: AgentIndex): boolean {
+    return this.#peers.find(to)?.largeSender.hasBacklog(this.#now_ms()) === true;
+  }
+
   /**
    * Queues a message until the end of the tick. Messages to one peer are coalesced if the peer supports it
    * and `alone` is false. The caller must not modify the message, because a broadcast encodes it only once.
@@ -249,11 +271,11 @@ export class AgentTransport {
       this.#options.onDropped('nack-limited');
       return;
     }
-    // Large messages are retransmitted often and are expensive to encode, so skip one that is still in
-    // flight.
-    if (alone && peer.largeSender.isInFlight(message, this.#now_ms())) return;
+    // A repeated Prepare repeats all Promises, of which only the first is sent alone.
+    const may_be_repeated = alone || message.type === MessageType.Promise;
+    if (may_be_repeated && this.#isInTransit(peer, message)) return;
     const encoded = this.#encode(message);
-    if (encoded.size_bytes > this.#max_bytes) return this.#sendLarge(peer, encoded);
+    if (encoded.size_bytes > this.#max_bytes) return this.#sendLarge(peer, encoded, alone);
     const urgent = isUrgent(message);
     if (!urgent && !peer.throttle.admits(encoded.size_bytes)) {
       this.#options.onDropped('peer-silent');
@@ -267,11 +289,26 @@ export class AgentTransport {
     if (alone || !peer.coalesces || (urgent && !peer.isLocal)) {
       // Flush earlier messages first to preserve order.
       this.#flushPeer(peer);
-      this.#carry(peer, joined([encoded.encoded]), urgent, alone);
+      const bytes = joined([encoded.encoded]);
+      if (this.#takesConnection(peer, bytes)) this.#writeAlone(peer, message, bytes, alone);
+      else this.#transmit(peer, bytes, urgent);
     } else {
       this.#pack(peer, encoded, urgent);
       peer.size.packed(message);
     }
+  }
+
+  /**
+   * Whether a retransmission is superfluous because the connection holds the message. A short message may still
+   * be repeated by datagram, which overtakes a connection that has lost a packet, unless the link is full.
+   */
+  #isInTransit({ largeSender }: Peer, message: PeerMessage): boolean {
+    if (message.type === MessageType.Heartbeat) return false;
+    const now_ms = this.#now_ms();
+    if (!largeSender.holds(message.type, message.round, message.entry, now_ms)) return false;
+    // A long value is not encoded only to be measured.
+    const is_long = 'value' in message && message.value.length > FRAME_BYTES;
+    return is_long || largeSender.hasBacklog(now_ms) || this.#encode(message).size_bytes > FRAME_BYTES;
   }
 
   /** Sends the queued messages and closes the connections. Nothing is sent or delivered afterwards. */
@@ -297,7 +334,7 @@ export class AgentTransport {
     const text = this.#options.trust?.open(peer.index, bytes) ?? bytes;
     if (typeof text === 'string') return this.#unsealed(text, formatAddress(peer.address));
     peer.size.received(text.length, this.#now_ms());
-    this.#receiveFrom(peer, text);
+    this.#receiveFrom(peer, text, false);
   }
 
   #unsealed(why: SealRefusal, from: string): void {
@@ -307,7 +344,7 @@ export class AgentTransport {
   }
 
   /** Handles a peer's messages, received as a datagram or in datagram format over TCP. */
-  #receiveFrom(peer: Peer, bytes: Buffer): void {
+  #receiveFrom(peer: Peer, bytes: Buffer, is_streamed: boolean): void {
     const now_ms = this.#now_ms();
     peer.throttle.onMessage(now_ms);
     const messages = peer.reader.read(bytes);
@@ -316,6 +353,7 @@ export class AgentTransport {
     this.#batch(() => {
       for (const message of messages) {
         peer.size.onReceived(message, now_ms);
+        if (is_streamed && message.type === MessageType.AcceptRequest) peer.streamed_entry = message.entry;
         this.#deliver(peer, message);
       }
     });
@@ -364,11 +402,25 @@ export class AgentTransport {
   }
 
   /** Sends a message that exceeds a datagram over TCP, or drops it if there is no connection. */
-  #sendLarge(peer: Peer, { message, encoded }: Sized): void {
+  #sendLarge(peer: Peer, { message, encoded }: Sized, is_again: boolean): void {
     this.#cancelFlush ??= this.#platform.atTickEnd(() => this.flush());
     if (!this.reaches(peer.index)) return this.#options.onDropped('no-connection');
-    const now_ms = this.#now_ms();
-    if (!peer.largeSender.sendLarge(message, this.#joiner.join([encoded]), now_ms)) this.#queueFull(peer);
+    // The earlier proposals go first; see `isReceiving`.
+    this.#flushPeer(peer);
+    this.#writeAlone(peer, message, this.#joiner.join([encoded]), is_again);
+  }
+
+  #writeAlone(peer: Peer, message: PeerMessage, bytes: Buffer, is_again: boolean): void {
+    const is_written = this.#write(peer, bytes, addToRanges([], message));
+    if (is_written && is_again && message.type === MessageType.AcceptRequest) {
+      peer.largeSender.onRepeated(message);
+    }
+  }
+
+  #write(peer: Peer, bytes: Buffer, ranges: readonly MessageRange[]): boolean {
+    const is_written = peer.largeSender.send(bytes, ranges, this.#now_ms());
+    if (!is_written) this.#queueFull(peer);
+    return is_written;
   }
 
   #touch(peer: Peer, message: PeerMessage): void {
@@ -399,10 +451,11 @@ export class AgentTransport {
     this.#encoded = undefined;
   }
 
-  #pack(peer: Peer, { encoded, size_bytes }: Sized, urgent: boolean): void {
+  #pack(peer: Peer, { message, encoded, size_bytes }: Sized, urgent: boolean): void {
     const packed = peer.packer.waiting;
     const full = peer.packer.add(encoded, size_bytes);
     if (full !== undefined) this.#transmitPacked(peer, full, packed);
+    addToRanges(peer.ranges, message);
     peer.urgent ||= urgent;
   }
 
@@ -415,26 +468,24 @@ export class AgentTransport {
   #transmitPacked(peer: Peer, datagram: Buffer, packed: number): void {
     const now_ms = this.#now_ms();
     if (packed > 1) peer.evidence.shown(now_ms);
-    const is_datagram = this.#carry(peer, datagram, peer.urgent, false);
+    const is_datagram = !this.#takesConnection(peer, datagram);
+    if (is_datagram) this.#transmit(peer, datagram, peer.urgent);
+    else this.#write(peer, datagram, peer.ranges);
     peer.size.sent(is_datagram ? datagram.length : 0, now_ms);
+    peer.ranges = [];
     peer.urgent = false;
   }
 
   /**
-   * Sends a group of messages. A group larger than a frame uses TCP if a connection is open, unless the peer
-   * is local and large datagrams work (spec.md, "Large messages"). Returns whether UDP was used.
+   * Whether a group of messages is sent over TCP. One that is larger than a frame is, unless the peer is local
+   * and large datagrams work (spec.md, "Large messages"). If no connection is open, this requests one.
    */
-  #carry(peer: Peer, bytes: Buffer, urgent: boolean, is_again: boolean): boolean {
-    if (bytes.length > FRAME_BYTES && !(peer.isLocal && peer.tries_large)) {
-      const now_ms = this.#now_ms();
-      if (peer.largeSender.isOpen(now_ms)) {
-        if (!peer.largeSender.send(bytes, is_again, now_ms)) this.#queueFull(peer);
-        return false;
-      }
-      this.#offerTicket(peer, now_ms);
-    }
-    this.#transmit(peer, bytes, urgent);
-    return true;
+  #takesConnection(peer: Peer, group: Buffer): boolean {
+    if (group.length <= FRAME_BYTES || (peer.isLocal && peer.tries_large)) return false;
+    const now_ms = this.#now_ms();
+    if (peer.largeSender.isOpen(now_ms)) return true;
+    this.#offerTicket(peer, now_ms);
+    return false;
   }
 
   #offerTicket(peer: Peer, now_ms: number): void {

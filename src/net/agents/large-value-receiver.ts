@@ -12,6 +12,13 @@ const CONNECT_TIMEOUT_MS = 3_000;
 /** Delay before received data is acknowledged. */
 const PROOF_DELAY_MS = 100;
 
+/**
+ * A connection still counts as delivering for this long after its last data. Between two messages, the sender
+ * may have nothing more to send. Inside one, more data is certain, and the sender replaces a connection that
+ * stalls for longer.
+ */
+const MAX_PAUSE_MS = { between_messages: 250, inside_message: 1_500 };
+
 const NEWLINE = 0x0a;
 
 export interface LargeValueReceiverOptions {
@@ -19,6 +26,7 @@ export interface LargeValueReceiverOptions {
   readonly self: LocalEndpoint;
   readonly peer: Address;
   readonly platform: Pick<TransportPlatform, 'connect' | 'after'>;
+  readonly now_ms: () => number;
   /** Receives complete messages in datagram format. */
   readonly onMessages: (bytes: Buffer) => void;
 }
@@ -55,6 +63,11 @@ export class LargeValueReceiver {
     this.#tried = stream;
   }
 
+  /** Whether more messages are probably on their way. */
+  get is_delivering(): boolean {
+    return this.#proven?.is_delivering === true;
+  }
+
   close(): void {
     this.#proven?.end();
     this.#tried?.end();
@@ -72,7 +85,8 @@ class Stream {
   readonly #options: LargeValueReceiverOptions;
   readonly #handlers: StreamHandlers;
   readonly #socket: OutgoingConnection;
-  readonly #hello: string;
+  #received_bytes = 0;
+  #received_ms = -Infinity;
   /** Chunks of an incomplete line. */
   #partial: Buffer[] = [];
   #partial_bytes = 0;
@@ -80,13 +94,12 @@ class Stream {
   #cancelTimer: (() => void) | undefined;
 
   constructor(options: LargeValueReceiverOptions, ticket: string, handlers: StreamHandlers) {
-    const { self, peer, platform } = options;
+    const { peer, platform } = options;
     this.ticket = ticket;
     this.#options = options;
     this.#handlers = handlers;
-    this.#hello = `${encodeMessage({ type: MessageType.Empty, ticket }, signatureOf(self))}\n`;
     this.#socket = platform.connect(peer, {
-      onConnected: () => this.#socket.write(this.#hello),
+      onConnected: () => this.#presentTicket(),
       onData: (chunk) => this.#receive(chunk),
       onClosed: () => {
         this.#cancelTimer?.();
@@ -101,7 +114,20 @@ class Stream {
     this.#socket.destroy();
   }
 
+  get is_delivering(): boolean {
+    const pause_ms = this.#options.now_ms() - this.#received_ms;
+    return pause_ms < MAX_PAUSE_MS[this.#partial_bytes > 0 ? 'inside_message' : 'between_messages'];
+  }
+
+  #presentTicket(): void {
+    const received = this.#received_bytes > 0 && { received: this.#received_bytes };
+    const message = { type: MessageType.Empty, ticket: this.ticket, ...received };
+    this.#socket.write(`${encodeMessage(message, signatureOf(this.#options.self))}\n`);
+  }
+
   #receive(chunk: Buffer): void {
+    this.#received_bytes += chunk.length;
+    this.#received_ms = this.#options.now_ms();
     if (!this.#proven) {
       this.#proven = true;
       this.#cancelTimer?.();
@@ -110,7 +136,7 @@ class Stream {
     }
     this.#cancelTimer ??= this.#options.platform.after(PROOF_DELAY_MS, () => {
       this.#cancelTimer = undefined;
-      this.#socket.write(this.#hello);
+      this.#presentTicket();
     });
     const end = chunk.lastIndexOf(NEWLINE);
     if (end >= 0) this.#deliver(this.#complete(chunk.subarray(0, end)));

@@ -3,17 +3,19 @@
  *
  * Without a cluster key, a TCP connection does not show which member has opened it, because several may share
  * a host. The sender therefore offers a random ticket over UDP, to the peer's own address and port. The peer
- * connects and presents the ticket, and repeats it later to acknowledge the data.
+ * connects and presents the ticket, and repeats it later with the number of bytes that have arrived.
  *
  * Invariants:
  *
  * - A ticket is valid for one connection, and there is at most one connection.
  * - The connection is as unreliable as UDP: messages are dropped when its buffer is full, and it is closed
  *   when acknowledgements stop. The core retransmits in both cases.
+ * - Each connection has its own `MessagesInTransit`, so a byte count never applies to another connection.
  */
 import { randomBytes } from 'node:crypto';
 
-import type { PeerMessage } from '../../core/types/message.js';
+import { MessageType, type AcceptRequest } from '../../core/types/message.js';
+import { MessagesInTransit, type MessageRange } from './messages-in-transit.js';
 
 const LINE_FEED = Buffer.from('\n');
 
@@ -22,12 +24,6 @@ const OFFER_INTERVAL_MS = 250;
 
 /** Output limit for a slow peer. Beyond it, new messages are dropped like datagrams. */
 const MAX_WAITING_BYTES = 4 * 1024 * 1024;
-
-/**
- * Retransmissions are skipped while this much is in flight. TCP loses nothing, so the original is probably
- * still queued and a copy would only add delay.
- */
-const MAX_IN_FLIGHT_BYTES = 256 * 1024;
 
 /**
  * Timeout for an acknowledgement of written data. Reconnecting is faster than waiting for a connection that a
@@ -39,15 +35,23 @@ const PROOF_TIMEOUT_MS = 1_500;
 const CONNECT_WARNING_MS = 3_000;
 
 /**
- * After this long without activity, everything is assumed delivered. It exceeds the acknowledgement interval.
+ * Releases before 1.1.0 acknowledge data without a byte count. Such a peer is assumed to have everything after
+ * this long without a write or an acknowledgement. It exceeds the acknowledgement interval.
  */
 const QUIET_MS = 250;
 
-/** An unanswered message may be resent after this time even while other data is arriving. */
-const REPEAT_MS = 2_000;
+/**
+ * While writes continue, it is assumed to have what was written this long ago. Otherwise a proposal that it has
+ * dropped would not be repeated until the load ends.
+ */
+const UNCOUNTED_MS = 2_000;
 
-/** Number of sent messages to remember. It exceeds the number that can be in flight. */
-const MAX_KNOWN = 64;
+/**
+ * A leader waits for this many transmissions of a proposal before it counts the time as a stall. The second
+ * allows for a lost vote or a replaced connection. Without a limit, a leader that receives no votes would wait
+ * for its own retransmissions forever.
+ */
+const AWAITED_TRANSMISSIONS = 2;
 
 /** The local end of a connection opened by a peer. */
 export interface StreamEnd {
@@ -64,19 +68,25 @@ export interface StreamEnd {
   destroy(): void;
 }
 
+/** The fields of an Empty on the connection. */
+export interface Presentation {
+  readonly ticket: string;
+  readonly received: number | undefined;
+}
+
 export class LargeValueSender {
   #ticket = newTicket();
   #offered_ms = -Infinity;
   #end: StreamEnd | undefined;
-  /** When the oldest unacknowledged data was written. */
+  #in_transit = new MessagesInTransit();
+  /** Since when an acknowledgement is awaited. */
   #unproven_ms: number | undefined;
-  #unproven_bytes = 0;
   /** Time of the last write or acknowledgement. */
   #active_ms = -Infinity;
   /** Start of the current uninterrupted series of ticket offers. */
   #wanted_ms = -Infinity;
-  /** Send times of messages that exceed a datagram, keyed by `nameOf`. */
-  readonly #known = new Map<string, number>();
+  /** How often each uncommitted proposal of `round` was written again, to any connection. */
+  #repeats = { round: -1, counts: new Map<number, number>() };
 
   /** Returns the ticket if an offer is due. */
   offer(now_ms: number): string | undefined {
@@ -91,18 +101,24 @@ export class LargeValueSender {
    * Handles a presented ticket. The first presentation adopts the connection and replies with `hello`; later
    * ones acknowledge written data.
    */
-  redeem(end: StreamEnd, ticket: string, hello: Buffer, now_ms: number): boolean {
-    this.#active_ms = now_ms;
+  redeem(end: StreamEnd, { ticket, received }: Presentation, hello: Buffer, now_ms: number): boolean {
     if (end === this.#end) {
-      this.#unproven_ms = undefined;
-      this.#unproven_bytes = 0;
+      this.#acknowledge(received, now_ms);
       return true;
     }
     if (ticket !== this.#ticket) return false;
     this.close();
     this.#end = end;
+    this.#in_transit.written_bytes = hello.length;
     end.sendBytes(hello);
     return true;
+  }
+
+  #acknowledge(received_bytes: number | undefined, now_ms: number): void {
+    const in_transit = this.#in_transit;
+    in_transit.acknowledge(received_bytes ?? in_transit.writtenBefore(now_ms - UNCOUNTED_MS));
+    this.#active_ms = now_ms;
+    this.#unproven_ms = received_bytes === undefined || in_transit.is_empty ? undefined : now_ms;
   }
 
   /** Whether a connection is usable. Closes one whose data is no longer acknowledged. */
@@ -119,39 +135,48 @@ export class LargeValueSender {
     return this.#end === undefined && now_ms - this.#wanted_ms >= CONNECT_WARNING_MS;
   }
 
-  /** Whether `sendLarge` has written this message and it is probably still in flight. */
-  isInFlight(message: PeerMessage, now_ms: number): boolean {
-    const written_ms = this.#known.get(nameOf(message));
+  /** Whether a working connection holds this message, which has therefore neither arrived nor been lost. */
+  holds(type: MessageType, round: number, entry: number, now_ms: number): boolean {
+    return this.#isBusy(now_ms) && this.#in_transit.holds(type, round, entry);
+  }
+
+  /** Whether it holds this proposal, in one of the transmissions for which the leader waits. */
+  isDelivering(round: number, entry: number, now_ms: number): boolean {
+    const repeats = this.#repeats.round === round ? (this.#repeats.counts.get(entry) ?? 0) : 0;
+    return repeats < AWAITED_TRANSMISSIONS && this.holds(MessageType.AcceptRequest, round, entry, now_ms);
+  }
+
+  /** Whether messages queue up in the connection, because it is slower than they are written. */
+  hasBacklog(now_ms: number): boolean {
+    return this.#isBusy(now_ms) && this.#in_transit.has_backlog;
+  }
+
+  #isBusy(now_ms: number): boolean {
+    const in_transit = this.#in_transit;
+    if (in_transit.is_empty || !this.isOpen(now_ms)) return false;
     const is_quiet = this.#unproven_ms === undefined && now_ms - this.#active_ms >= QUIET_MS;
-    return written_ms !== undefined && !is_quiet && now_ms - written_ms < REPEAT_MS;
+    if (is_quiet) in_transit.acknowledge(in_transit.written_bytes);
+    return !is_quiet;
   }
 
-  /** Writes a message that exceeds a datagram. Returns false if the output buffer is full. */
-  sendLarge(message: PeerMessage, bytes: Buffer, now_ms: number): boolean {
-    if (!this.send(bytes, false, now_ms)) return false;
-    const name = nameOf(message);
-    this.#known.delete(name);
-    this.#known.set(name, now_ms);
-    const [oldest] = this.#known.keys();
-    if (oldest !== undefined && this.#known.size > MAX_KNOWN) this.#known.delete(oldest);
-    return true;
-  }
-
-  /**
-   * Writes a datagram's content, except for a retransmission under backlog. Returns false if the output
-   * buffer is full.
-   */
-  send(datagram: Buffer, is_retransmission: boolean, now_ms: number): boolean {
+  /** Writes a message or a group. Returns false if the output buffer is full. */
+  send(messages: Buffer, ranges: readonly MessageRange[], now_ms: number): boolean {
     const end = this.#end;
-    const bytes = datagram.length + 1;
+    const bytes = messages.length + 1;
     if (end === undefined) return false;
-    const in_flight_bytes = Math.max(end.buffered_bytes, this.#unproven_bytes);
-    if (is_retransmission && in_flight_bytes >= MAX_IN_FLIGHT_BYTES) return true;
     if (end.buffered_bytes + bytes > MAX_WAITING_BYTES || bytes > end.capacity_bytes) return false;
+    this.#in_transit.add(bytes, ranges, now_ms);
     this.#unproven_ms ??= now_ms;
-    this.#unproven_bytes += bytes;
     this.#active_ms = now_ms;
-    return end.sendBytes(Buffer.concat([datagram, LINE_FEED])) || end.open;
+    return end.sendBytes(Buffer.concat([messages, LINE_FEED])) || end.open;
+  }
+
+  /** Call when a proposal was written again. */
+  onRepeated({ round, entry, committed }: AcceptRequest): void {
+    if (this.#repeats.round !== round) this.#repeats = { round, counts: new Map() };
+    const { counts } = this.#repeats;
+    for (const earlier of counts.keys()) if (earlier < committed) counts.delete(earlier);
+    counts.set(entry, (counts.get(entry) ?? 0) + 1);
   }
 
   /** Closes the connection and generates a new ticket, since each is valid for one connection. */
@@ -159,16 +184,10 @@ export class LargeValueSender {
     this.#end?.destroy();
     this.#end = undefined;
     this.#unproven_ms = undefined;
-    this.#unproven_bytes = 0;
-    this.#known.clear();
+    this.#in_transit = new MessagesInTransit();
     this.#ticket = newTicket();
     this.#offered_ms = -Infinity;
   }
-}
-
-/** Type, entry and round identify a message. */
-function nameOf(message: PeerMessage): string {
-  return `${message.type} ${'entry' in message ? message.entry : 0} ${message.round}`;
 }
 
 function newTicket(): string {

@@ -6,6 +6,7 @@ import { DatagramSize } from './datagram-size.js';
 import { UnreachablePeerThrottle } from './unreachable-peer-throttle.js';
 import { LargeValueReceiver } from './large-value-receiver.js';
 import { LargeValueSender } from './large-value-sender.js';
+import type { MessageRange } from './messages-in-transit.js';
 import { PeerReader, type OnUnread } from './peer-reader.js';
 import { Lane } from './send-queue.js';
 import { ShortGreetings } from './short-greetings.js';
@@ -36,6 +37,10 @@ export interface Peer {
   readonly isLocal: boolean;
   readonly largeReceiver: LargeValueReceiver;
   readonly largeSender: LargeValueSender;
+  /** The entry of the last proposal that has arrived over TCP. */
+  streamed_entry: number;
+  /** The messages in the queued output. */
+  ranges: MessageRange[];
   /** The queued output includes an urgent message. */
   urgent: boolean;
   /** A message was sent to the peer in this tick. */
@@ -83,6 +88,7 @@ export function newPeer(options: PeerOptions): Peer {
       self,
       peer: address,
       platform: options.platform,
+      now_ms,
       onMessages: (bytes) => options.onLarge(peer, bytes),
     }),
     largeSender: new LargeValueSender(),
@@ -92,6 +98,8 @@ export function newPeer(options: PeerOptions): Peer {
     greetings: new ShortGreetings(),
     size: new DatagramSize(now_ms()),
     nacks: new TokenBucket({ ...NACK_RATE, now_ms }),
+    streamed_entry: -1,
+    ranges: [],
     urgent: false,
     touched: false,
     coalesces: false,

@@ -72,8 +72,8 @@ export interface ConnectionHandlers {
   onMessage(connection: ClientConnection, message: ClientMessage): void;
   /** An agent sent a greeting and expects one in return. */
   onGreeting?(connection: ClientConnection, greeting: Greeting): void;
-  /** An agent presented a ticket for large messages. */
-  onTicket?(connection: ClientConnection, ticket: string): void;
+  /** An agent presented a ticket for large messages, and possibly the number of bytes that it has received. */
+  onTicket?(connection: ClientConnection, ticket: string, received?: number): void;
   /** The first input asks for a proxy tunnel. Returns whether the socket was taken over. */
   onTunnel?(connection: ClientConnection, socket: Socket): boolean;
   /** The remote side half-closed the connection and all its input was handled. It may still be reading. */
@@ -519,8 +519,9 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
   #route(message: Message): void {
     switch (message.type) {
       case MessageType.Empty:
-        if (message.ticket !== undefined) this.#context.handlers.onTicket?.(this, message.ticket);
-        else if (message.greeting === undefined) this.#context.handlers.onEmpty?.(this);
+        if (message.ticket !== undefined) {
+          this.#context.handlers.onTicket?.(this, message.ticket, message.received);
+        } else if (message.greeting === undefined) this.#context.handlers.onEmpty?.(this);
         else this.#context.handlers.onGreeting?.(this, message.greeting);
         return;
       case MessageType.ClientRequest:

@@ -359,8 +359,8 @@ class Listener implements ClientListener {
     return this.#slots.get(connection) === 'peer';
   }
 
-  #onTicket(connection: ClientConnection, ticket: string): void {
-    if (this.#options.redeem?.(connection, ticket) !== true) connection.close();
+  #onTicket(connection: ClientConnection, ticket: string, received?: number): void {
+    if (this.#options.redeem?.(connection, ticket, received) !== true) connection.close();
     else if (!this.#isPeer(connection)) this.#assignSlot(connection, 'peer');
   }
 
@@ -442,7 +442,7 @@ class Listener implements ClientListener {
     const handlers: ConnectionHandlers = {
       onMessage: (connection, message) => options.onMessage(connection, message),
       onGreeting: (connection, greeting) => options.onGreeting?.(connection, greeting),
-      onTicket: (connection, ticket) => this.#onTicket(connection, ticket),
+      onTicket: (connection, ticket, received) => this.#onTicket(connection, ticket, received),
       onTunnel: (connection, tunnel) => this.#onTunnel(connection, tunnel),
       onEnded: (connection) => {
         if (this.#isPeer(connection) || !connection.is_known) connection.close();

@@ -82,7 +82,7 @@ export interface ListenerOptions extends Omit<ConnectionHandlers, 'onTicket' | '
   /** Enables authentication. Without it, every client is served in plaintext. */
   readonly guard?: AuthConfig;
   /** Validates a ticket. On true the connection becomes a peer connection; on false it is closed. */
-  readonly redeem?: (connection: ClientConnection, ticket: string) => boolean;
+  readonly redeem?: (connection: ClientConnection, ticket: string, received?: number) => boolean;
   readonly acceptTunnel?: AcceptTunnel;
   readonly log: Log;
   /** Monotonic clock, replaceable in tests. */

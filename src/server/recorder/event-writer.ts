@@ -142,6 +142,7 @@ export class EventWriter {
         this.number(event.position);
         return true;
       case 'timer':
+        if (event.is_in_transit === true) return this.#json(event);
         this.#byte(RecordKind.Timer);
         this.number(TIMER_NAMES.indexOf(event.timer));
         return true;

@@ -236,7 +236,7 @@ class Simulation {
     const hasSteppedDown = (): boolean => leader.state?.proposer.term === undefined;
     network.firewall = FIREWALLS['incoming UDP'](leader.index);
     await this.#advance(schedule.now_ms + STEP_DOWN_LIMIT_MS, hasSteppedDown);
-    if (!hasSteppedDown()) throw new SimulationFailure('20 no votes', `node ${leader.index} still leads`);
+    if (!hasSteppedDown()) throw new SimulationFailure('21 no votes', `node ${leader.index} still leads`);
   }
 
   /* --- liveness ----------------------------------------------------------------------------------------- */
@@ -244,7 +244,7 @@ class Simulation {
   /** Heals a random majority, keeps the rest down, and waits until the cluster has converged and is idle. */
   async #livenessPhase(): Promise<void> {
     const { schedule, network, random, trace } = this.#world;
-    const heals_all = this.plan.versions?.heals_all === true;
+    const heals_all = this.plan.versions?.heals_all === true || this.plan.links !== undefined;
     const intact = this.#nodes.filter(
       ({ damaged, refused, retired }) => !damaged && !refused && !(heals_all && retired),
     );
@@ -378,7 +378,7 @@ class Simulation {
       throw new SimulationFailure('unrest', 'an election in a healthy, idle cluster');
     }
     if (counters.get('retransmission ticks') - ticks > MOST_IDLE_TICKS) {
-      throw new SimulationFailure('20 idle', 'the retransmission timer wakes an idle leader too often');
+      throw new SimulationFailure('21 idle', 'the retransmission timer wakes an idle leader too often');
     }
     const lack = this.#lacks(majority);
     if (lack !== undefined) throw new SimulationFailure('unrest', lack);

@@ -48,6 +48,7 @@ const SIMULATED: Readonly<Partial<Record<Mutant, string>>> = {
   promise_for_one_entry: '5 safe',
   round_reused_after_restart: '10 recovery',
   vote_over_a_hole: '3 durable',
+  vote_over_a_round: '3 durable',
   duplicates_counted: '6 chosen',
   commit_at_acceptor: '6 chosen',
   stale_promise_counted: '5 safe',

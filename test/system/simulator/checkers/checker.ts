@@ -332,7 +332,8 @@ export class Checker {
         const { entry, round, preceding, request, value } = message;
         const decree = disk.accepted.get(entry)?.get(round);
         // A vote for a long value contains only the request.
-        const is_left_out = value === '' && decree !== undefined && decree.value.length > MAX_VOTED_LENGTH;
+        const is_left_out =
+          value === '' && decree !== undefined && textOf(decree.value).length > MAX_VOTED_LENGTH;
         if (is_left_out) this.#counters.add('votes for long values');
         justified(
           decree !== undefined &&

@@ -1,5 +1,6 @@
-/** The oracles of plans with `links` (test/system/faults/README.md, invariant 20). */
+/** The oracles of plans with `links` (test/system/faults/README.md, invariant 21). */
 import type { AgentState } from '../../../../src/core/state/state.js';
+import type { Effect } from '../../../../src/core/types/effect.js';
 import type { AgentIndex } from '../../../../src/core/types/ids.js';
 import { MessageType, type AcceptRequest } from '../../../../src/core/types/message.js';
 import { textOf } from '../../../../src/core/types/value.js';
@@ -48,7 +49,7 @@ export class ProposalsInTransit {
     for (const name of names) {
       mustHold(
         !this.#names.has(name),
-        '20 repeated',
+        '21 repeated',
         () => `${name} is written to a connection that holds it`,
       );
       this.#names.add(name);
@@ -101,8 +102,15 @@ export class LinksChecker {
     });
   }
 
-  /** Checks that the interval between the copies of a proposal grows. */
-  onProposal({ config }: AgentState, to: AgentIndex, { entry, round }: AcceptRequest): void {
+  onEffect(state: AgentState, effect: Effect): void {
+    if (effect.type === 'send' && effect.message.type === MessageType.AcceptRequest) {
+      this.#onProposal(state, effect.to, effect.message);
+    }
+  }
+
+  /** Checks that the interval between the copies of the oldest proposal grows. */
+  #onProposal({ config }: AgentState, to: AgentIndex, { entry, round, committed }: AcceptRequest): void {
+    if (entry !== committed) return;
     const { now_ms } = this.world.schedule;
     const name = `entry ${entry} of round ${round} to node ${to}`;
     const sent = this.#proposals.get(name);
@@ -111,7 +119,7 @@ export class LinksChecker {
     sent.copies++;
     mustHold(
       sent.copies <= EARLY_COPIES + age_ms / config.retransmit_ms,
-      '20 back-off',
+      '21 back-off',
       () => `${name} is repeated ${sent.copies} times in ${age_ms.toFixed(0)} ms`,
     );
   }
@@ -120,7 +128,7 @@ export class LinksChecker {
     const { schedule, plan } = this.world;
     if (schedule.now_ms >= plan.duration_ms) return;
     const { terms, entries } = this.#totals;
-    mustHold(terms === this.#start?.terms, '20 election', () => 'an election beside a healthy majority');
+    mustHold(terms === this.#start?.terms, '21 election', () => 'an election beside a healthy majority');
     for (const [node, state] of this.states().entries()) {
       if (state === undefined) continue;
       const { committed } = state.learner;
@@ -130,7 +138,7 @@ export class LinksChecker {
       } else {
         mustHold(
           schedule.now_ms - last.at_ms < MAX_STANDSTILL_MS,
-          '20 standstill',
+          '21 standstill',
           () => `node ${node} stays at entry ${committed} of ${entries}`,
         );
       }
@@ -145,7 +153,7 @@ export class LinksChecker {
     // A broken connection loses what it holds, and a fault may make a follower fetch any entry.
     if (start === undefined || plan.actions.some(({ kind }) => kind !== 'lose')) return;
     const { sent_bytes, entries } = this.#totals;
-    mustHold(entries > start.entries, '20 bytes', () => 'nothing was chosen');
+    mustHold(entries > start.entries, '21 bytes', () => 'nothing was chosen');
     // The entries in flight at either end have been sent in part.
     const open = plan.clients.count * plan.clients.depth;
     let needed_bytes = (schedule.now_ms - WARM_UP_MS) * BACKGROUND_BYTES_PER_MS;
@@ -156,8 +164,8 @@ export class LinksChecker {
     const copies = (sent_bytes - start.sent_bytes) / (needed_bytes * (plan.nodes - 1));
     counters.most('most bytes per 100 needed', Math.round(100 * copies));
     mustHold(
-      copies <= (this.links.plan.loss > 0 ? MOST_COPIES.lossy : MOST_COPIES.clean),
-      '20 bytes',
+      copies <= (plan.links?.loss !== 0 ? MOST_COPIES.lossy : MOST_COPIES.clean),
+      '21 bytes',
       () => `the nodes sent ${copies.toFixed(1)} times the necessary bytes`,
     );
   }

@@ -8,7 +8,7 @@ import type { Event } from '../../../../src/core/types/event.js';
 import type { AgentIndex, Position } from '../../../../src/core/types/ids.js';
 import { isBehind } from '../../../../src/core/liveness/catchup.js';
 import { InvariantError } from '../../../../src/core/state/invariants.js';
-import { MESSAGE_NAMES, MessageType } from '../../../../src/core/types/message.js';
+import { MESSAGE_NAMES } from '../../../../src/core/types/message.js';
 import type { JournalRecord } from '../../../../src/core/types/record.js';
 import type { Snapshot } from '../../../../src/core/types/snapshot.js';
 import type { AgentState } from '../../../../src/core/state/state.js';
@@ -108,13 +108,8 @@ export class Incarnation implements Core {
     this.#replay(records, store);
     this.#snapshots = snapshots && new ProcessSnapshots(this.#process, this, journal, snapshots);
     this.#connections = new Connections(this.#process, this, this.#records, this.#snapshots);
-    const { links } = machine.world.network;
-    this.#transport = links && new SimulatedTransport(this.#process, links, this);
-    this.#ports = new SimulatedPorts(
-      this.#process,
-      (end) => this.#connections.track(end),
-      this.#transport?.agent,
-    );
+    this.#transport = this.#newTransport();
+    this.#ports = this.#newPorts();
     const log: Log = (level, code) => this.#note(level, code);
     if (plan.time !== undefined && plan.versions === undefined) {
       this.steady_time = new ProcessTime(this.#process, this, this.#ports, () => this.app);
@@ -160,6 +155,15 @@ export class Incarnation implements Core {
     return this.versioned === undefined
       ? this.steady_time
       : { timekeeper: this.versioned.components.scheduler.time };
+  }
+
+  #newTransport(): SimulatedTransport | undefined {
+    const { links } = this.#world.network;
+    return links && new SimulatedTransport(this.#process, links, this);
+  }
+
+  #newPorts(): SimulatedPorts {
+    return new SimulatedPorts(this.#process, (end) => this.#connections.track(end), this.#transport?.agent);
   }
 
   #replay(records: readonly JournalRecord[], store: NodeSnapshots['attachments'] | undefined): void {
@@ -436,9 +440,7 @@ export class Incarnation implements Core {
     for (const effect of effects) {
       if (effect.type === 'cancel-fetch') counters.add('catch-up finished');
       if (effect.type === 'persist') this.#attachments?.onRecord(effect.record);
-      if (effect.type === 'send' && effect.message.type === MessageType.AcceptRequest) {
-        this.#world.links_checker?.onProposal(this.state, effect.to, effect.message);
-      }
+      this.#world.links_checker?.onEffect(this.state, effect);
       yield effect;
       if (this.#crashesNow()) return;
     }

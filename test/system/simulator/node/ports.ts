@@ -30,11 +30,11 @@ export class SimulatedPorts implements Ports {
   readonly #writer: MessageWriter;
   readonly #packers = new Map<AgentIndex, DatagramPacker>();
 
-  /** `track` registers a connection to be reset when the process dies. `transport` replaces the packing here. */
+  /** `track` registers a connection to be reset when the process dies. `connections` replaces the packing here. */
   constructor(
     private readonly process: Process,
     private readonly track: (end: StreamEnd) => void,
-    private readonly transport: AgentTransport | undefined,
+    readonly connections: AgentTransport | undefined,
   ) {
     const { machine, world } = process;
     this.clock = new Clock(() => world.schedule.now_ms / machine.timerSpeed);
@@ -97,7 +97,7 @@ export class SimulatedPorts implements Ports {
     ) {
       world.counters.add('proposals sent after they were chosen');
     }
-    if (this.transport !== undefined) return this.transport.send(to, message, alone);
+    if (this.connections !== undefined) return this.connections.send(to, message, alone);
     const raw = this.#writer.writeRaw(message);
     if (raw !== undefined) world.counters.add('AcceptRequests written on the fast path');
     const encoded = raw ?? encodeMessage(message, machine.address);
@@ -109,7 +109,7 @@ export class SimulatedPorts implements Ports {
   }
 
   flush(): void {
-    this.transport?.flush();
+    this.connections?.flush();
     for (const [to, packer] of this.#packers) {
       const datagram = packer.flush();
       if (datagram !== undefined) this.#transmit(to, datagram);

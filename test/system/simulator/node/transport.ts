@@ -128,7 +128,9 @@ class Connection implements OutgoingConnection, StreamEnd {
     const { message } = decoded;
     this.#to_server.write(text.length, () =>
       this.server.process.arrive(() => {
-        if (this.open && !this.server.agent.redeem(this, message.ticket ?? '')) this.destroy();
+        if (this.open && !this.server.agent.redeem(this, message.ticket ?? '', message.received)) {
+          this.destroy();
+        }
       }),
     );
   }

@@ -22,17 +22,18 @@ const CUT_RETRY_MS = 100;
 export class Links {
   /** The bytes that have passed all uplinks. */
   sent_bytes = 0;
-  /** The probability that a packet is lost. */
-  loss: number;
   readonly #uplinks = new Map<number, Uplink>();
 
   constructor(
-    readonly plan: LinksPlan,
+    public plan: LinksPlan,
     readonly schedule: Schedule,
     private readonly random: Random,
     readonly isCut: (from: number, to: number) => boolean,
-  ) {
-    this.loss = plan.loss;
+  ) {}
+
+  /** Ends the loss of packets, and thus the limit on the windows. The rate and the distance remain. */
+  heal(): void {
+    this.plan = { ...this.plan, loss: 0, window_bytes: Infinity };
   }
 
   uplinkOf(machine: number): Uplink {
@@ -55,14 +56,16 @@ export class Links {
       const packet_bytes = Math.min(left, PAYLOAD_BYTES) + HEADER_BYTES;
       if (uplink.queued_bytes + packet_bytes > this.plan.queue_bytes) return undefined;
       wait_ms = uplink.enqueue(packet_bytes);
-      is_lost ||= this.random.chance(this.loss);
+      is_lost ||= this.random.chance(this.plan.loss);
     }
     return is_lost ? undefined : wait_ms + this.roundTrip_ms(from, to) / 2;
   }
 
   /** The additional delay of a segment, which is 0 unless it is lost and retransmitted. */
   drawStall_ms(round_trip_ms: number): number {
-    return this.random.chance(this.loss) ? round_trip_ms + this.random.between(0, this.plan.stall_ms) : 0;
+    return this.random.chance(this.plan.loss)
+      ? round_trip_ms + this.random.between(0, this.plan.stall_ms)
+      : 0;
   }
 }
 
@@ -164,8 +167,9 @@ export class Pipe {
   #awaitNext(): void {
     const { schedule } = this.links;
     const [next] = this.#segments;
-    if (next !== undefined)
+    if (next !== undefined) {
       schedule.after(Math.max(0, next.at_ms - schedule.now_ms), () => this.#arrive(next));
+    }
   }
 
   #arrive(segment: Segment): void {

@@ -102,7 +102,7 @@ export class Network {
 
   /** Makes every link connected and reliable, and fast unless it has a rate. */
   heal(): void {
-    if (this.links !== undefined) this.links.loss = 0;
+    this.links?.heal();
     this.firewall = NO_FIREWALL;
     this.#cuts.clear();
     this.#old.clear();
