@@ -60,7 +60,7 @@ export interface TrialResults {
 export type LinkVerdict = 'open' | 'prompt' | 'shared' | 'busy' | 'slow';
 
 export function compareLinks(results: TrialResults): LinkVerdict {
-  const { self, transfers, round_trip_ms, written_bytes_per_ms } = results;
+  const { self, transfers, round_trip_ms } = results;
   const peers = [...(transfers.get(self)?.keys() ?? [])];
   const own = exchangeWithQuorum(results, self, peers);
   if (own === undefined) return 'open';
@@ -69,14 +69,36 @@ export function compareLinks(results: TrialResults): LinkVerdict {
     return onceComplete('prompt');
   }
 
-  const others = peers.map((peer) => exchangeWithQuorum(results, peer, peers));
-  const best_ms = Math.min(...others.map((other) => (other?.is_complete === true ? other.ms : Infinity)));
-  if (best_ms === Infinity) return 'open';
+  const best_ms = bestExchange_ms(results, peers);
+  if (best_ms === undefined) return 'open';
   if (own.ms < SLOW_FACTOR * best_ms) return onceComplete('shared');
+  return isBusy(results, peers, best_ms) ? onceComplete('busy') : 'slow';
+}
 
+/**
+ * The verdict without this node's transfers, from those among `peers`. A busy node is not slow, however long its
+ * own transfers would take. For any other, they are `needed`.
+ */
+export function compareWork(results: TrialResults, peers: readonly AgentIndex[]): 'open' | 'busy' | 'needed' {
+  const best_ms = bestExchange_ms(results, peers);
+  if (best_ms === undefined) return 'open';
+  return isBusy(results, peers, best_ms) ? 'busy' : 'needed';
+}
+
+/** The shortest time in which one of `peers` has exchanged data with a quorum of them. */
+function bestExchange_ms(results: TrialResults, peers: readonly AgentIndex[]): number | undefined {
+  const exchanges = peers.map((peer) => exchangeWithQuorum(results, peer, peers));
+  const times_ms = exchanges.flatMap((one) => (one?.is_complete === true ? [one.ms] : []));
+  return times_ms.length === 0 ? undefined : Math.min(...times_ms);
+}
+
+function isBusy(
+  { written_bytes_per_ms }: TrialResults,
+  peers: readonly AgentIndex[],
+  best_ms: number,
+): boolean {
   const others_bytes_per_ms = (peers.length * TRIAL_BYTES) / best_ms;
-  const is_busy = written_bytes_per_ms >= Math.min(BUSY_SHARE * others_bytes_per_ms, BUSY_BYTES_PER_MS);
-  return is_busy ? onceComplete('busy') : 'slow';
+  return written_bytes_per_ms >= Math.min(BUSY_SHARE * others_bytes_per_ms, BUSY_BYTES_PER_MS);
 }
 
 /** The exchange with the last voter that `voter` needs for a quorum; undefined if `among` has too few. */

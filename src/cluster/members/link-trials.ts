@@ -6,13 +6,22 @@
  * once, so a fault of the whole network affects all results alike. Each delayed node applies `compareLinks`
  * to them, and reports the pace `slow` if it fails two trials in a row.
  *
+ * A leader whose link is already full would lose half of it to those transfers. It therefore first lets only the
+ * others measure, and takes part in a second trial only if they are much faster than its own work.
+ *
  * Invariants:
  *
  * - A cluster whose clients are served promptly sends no trial data.
  * - A node without delayed clients never becomes slow, so a distant replica that harms no client stays ready.
  */
 import { agentOfId, idOfAgent, memberId, type AgentIndex } from '../../core/types/ids.js';
-import { compareLinks, type LinkVerdict, type Transfer, type Transfers } from './link-comparison.js';
+import {
+  compareLinks,
+  compareWork,
+  type LinkVerdict,
+  type Transfer,
+  type Transfers,
+} from './link-comparison.js';
 
 /** A request is delayed once it has waited this long. */
 export const DELAYED_MS = 1_000;
@@ -35,6 +44,9 @@ const FAILURES_WHEN_SLOW = 2;
  */
 const SLOW_MS = 60_000;
 
+/** The item of a report whose sender abstains. */
+const ABSTAINS = 'full';
+
 export interface LinkTrialsOptions {
   readonly self: AgentIndex;
   readonly voters: () => readonly AgentIndex[];
@@ -45,6 +57,8 @@ export interface LinkTrialsOptions {
   readonly transfer: (peer: AgentIndex, onComplete: () => void) => () => void;
   /** Whether clients that depend on this node are delayed now. */
   readonly isDelayed: () => boolean;
+  /** Whether proposals queue up in this node's connections to the voters that it needs. */
+  readonly isLinkFull: () => boolean;
   /** See `TrialResults`. */
   readonly roundTrip_ms: () => number;
   /** The total that this process has written to sockets, pipes and files. */
@@ -55,6 +69,8 @@ export interface LinkTrialsOptions {
 /** This node's part in the current trial. */
 interface Trial {
   readonly written_bytes: number;
+  /** Set if this node abstains: the voters that measure without it. */
+  readonly others?: readonly AgentIndex[];
   /** The time of the transfer to each peer; undefined while it is in progress. */
   readonly times_ms: Map<AgentIndex, number | undefined>;
   readonly cancellations: (() => void)[];
@@ -64,6 +80,8 @@ interface Trial {
 interface TrialReport {
   readonly number: number;
   readonly transfers: Transfers;
+  /** Whether the sender neither makes nor wants transfers in this trial. */
+  readonly abstains: boolean;
 }
 
 export class LinkTrials {
@@ -76,6 +94,8 @@ export class LinkTrials {
   #delayed_ms = -Infinity;
   #failures = 0;
   #slow_until_ms = -Infinity;
+  /** False after an abstention without a verdict, as beside peers of a release before 1.1.0. */
+  #may_abstain = true;
   /** The number of the latest trial that this node knows of. */
   number = 0;
 
@@ -89,7 +109,8 @@ export class LinkTrials {
 
   /** The `trial` field of this node's greetings. */
   get report(): string {
-    return formatReport({ number: this.number, transfers: this.#own_transfers });
+    const abstains = this.#trial?.others !== undefined;
+    return formatReport({ number: this.number, transfers: this.#own_transfers, abstains });
   }
 
   onGreeting(from: AgentIndex, text: string | undefined): void {
@@ -98,20 +119,21 @@ export class LinkTrials {
     this.#reports.set(from, report);
     if (report.number <= this.number) return;
     // Without transfers, the trial has ended before this node heard of it.
-    if (report.transfers.size > 0) return this.#begin(report.number);
+    if (report.transfers.size > 0 || report.abstains) return this.#begin(report.number);
     this.stop();
     this.number = report.number;
   }
 
   /** Call once per greeting interval. */
   tick(): void {
-    const { self, voters, isDelayed, now_ms } = this.#options;
+    const { self, voters, isDelayed, isLinkFull, now_ms } = this.#options;
     const is_delayed = isDelayed() && voters().includes(self);
     if (is_delayed) this.#delayed_ms = now_ms();
     const age_ms = now_ms() - this.#began_ms;
     if (age_ms >= TRIAL_MS) this.stop();
-    if (age_ms >= this.#interval_ms && (is_delayed || this.is_slow)) this.#begin(this.number + 1);
-    else if (this.#trial?.verdict === 'open') this.#judge(this.#trial);
+    if (age_ms >= this.#interval_ms && (is_delayed || this.is_slow)) {
+      this.#begin(this.number + 1, this.#may_abstain && !this.is_slow && isLinkFull());
+    } else if (this.#trial?.verdict === 'open') this.#judge(this.#trial);
   }
 
   stop(): void {
@@ -120,7 +142,7 @@ export class LinkTrials {
     this.#trial = undefined;
   }
 
-  #begin(number: number): void {
+  #begin(number: number, abstains = false): void {
     const { self, voters, isLinked, transfer, writtenBytes, now_ms } = this.#options;
     this.stop();
     this.number = number;
@@ -130,10 +152,25 @@ export class LinkTrials {
     const peers = voters().filter((voter) => this.#reports.has(voter) && isLinked(voter));
     // The comparison needs a quorum without this node, which a pair never has.
     if (!voters().includes(self) || peers.length < this.#options.quorum()) return;
-    const times_ms = new Map<AgentIndex, number | undefined>(peers.map((peer) => [peer, undefined]));
+    this.#may_abstain = !abstains;
+    const receivers = abstains ? [] : peers.filter((peer) => !this.#abstains(peer));
+    const times_ms = new Map<AgentIndex, number | undefined>(receivers.map((peer) => [peer, undefined]));
     const written_bytes = writtenBytes();
-    const cancellations = peers.map((peer) => transfer(peer, () => times_ms.set(peer, now_ms() - began_ms)));
-    this.#trial = { written_bytes, times_ms, cancellations, verdict: 'open' };
+    const cancellations = receivers.map((peer) =>
+      transfer(peer, () => times_ms.set(peer, now_ms() - began_ms)),
+    );
+    this.#trial = {
+      written_bytes,
+      times_ms,
+      cancellations,
+      verdict: 'open',
+      ...(abstains && { others: peers }),
+    };
+  }
+
+  #abstains(peer: AgentIndex): boolean {
+    const report = this.#reports.get(peer);
+    return report?.number === this.number && report.abstains;
   }
 
   get #own_transfers(): Transfers {
@@ -151,15 +188,20 @@ export class LinkTrials {
     for (const [peer, report] of this.#reports) {
       if (report.number === this.number) transfers.set(peer, report.transfers);
     }
-    trial.verdict = compareLinks({
+    const results = {
       self,
       transfers,
       quorum: quorum(),
       round_trip_ms: roundTrip_ms(),
       written_bytes_per_ms: (writtenBytes() - trial.written_bytes) / (now_ms() - this.#began_ms),
-    });
+    };
+    const verdict = trial.others === undefined ? compareLinks(results) : compareWork(results, trial.others);
+    if (verdict === 'needed') return this.#begin(this.number + 1);
+    trial.verdict = verdict;
+    if (verdict !== 'open') this.#may_abstain = true;
     const times_ms = [...transfers.values()].flatMap((sent) => Array.from(sent.values(), ({ ms }) => ms));
-    this.#interval_ms = Math.max(TRIAL_MS, INTERVAL_PER_TRANSFER * Math.min(...times_ms));
+    const fastest_ms = times_ms.length === 0 ? 0 : Math.min(...times_ms);
+    this.#interval_ms = Math.max(TRIAL_MS, INTERVAL_PER_TRANSFER * fastest_ms);
     if (trial.verdict === 'slow') this.#onFailure();
     else if (trial.verdict !== 'open') {
       this.#failures = 0;
@@ -180,13 +222,13 @@ export class LinkTrials {
   }
 }
 
-/** Formats `7,2:130,3:1400+`, in which the transfer to member 3 is still in progress. */
-function formatReport({ number, transfers }: TrialReport): string {
+/** Formats `7,2:130,3:1400+`, in which the transfer to member 3 is still in progress, or `7,full`. */
+function formatReport({ number, transfers, abstains }: TrialReport): string {
   const items = Array.from(
     transfers,
     ([peer, { ms, is_complete }]) => `${idOfAgent(peer)}:${ms}${is_complete ? '' : '+'}`,
   );
-  return [number, ...items].join();
+  return [number, ...(abstains ? [ABSTAINS] : items)].join();
 }
 
 /** Ignores items that a later release may add. */
@@ -199,5 +241,5 @@ function parseReport(text = ''): TrialReport | undefined {
     if (id === undefined) continue;
     transfers.set(agentOfId(memberId(Number(id))), { ms: Number(ms), is_complete: mark === '' });
   }
-  return { number: Number(number), transfers };
+  return { number: Number(number), transfers, abstains: items.includes(ABSTAINS) };
 }

@@ -28,6 +28,8 @@ export interface OwnPaceOptions {
   readonly takeClientTransfer_ms: () => number;
   /** Whether this node is the primary, and the clients of another node are delayed. */
   readonly hasDelayedReplica: () => boolean;
+  /** See `LinkTrialsOptions`. */
+  readonly isLinkFull: () => boolean;
   readonly now_ms: () => number;
 }
 
@@ -44,7 +46,7 @@ export class OwnPace {
   is_delayed = false;
 
   constructor(options: OwnPaceOptions) {
-    const { state, here, links, addressOf, hasDelayedReplica, now_ms } = options;
+    const { state, here, links, addressOf, hasDelayedReplica, isLinkFull, now_ms } = options;
     this.#options = options;
     this.trials = new LinkTrials({
       self: state.config.self,
@@ -59,6 +61,7 @@ export class OwnPace {
         return address ? transferOverLink(here, address, TRIAL_BYTES, onComplete) : () => undefined;
       },
       isDelayed: () => this.is_delayed || this.#has_slow_transfer || hasDelayedReplica(),
+      isLinkFull,
       roundTrip_ms: () => links.majority_round_trip_ms ?? 0,
       writtenBytes,
       now_ms,

@@ -280,8 +280,20 @@ export class Peers {
       links: this.#links,
       addressOf: (peer) => this.#addressOf(peer),
       hasDelayedReplica: () => phaseOf(this.keeps ?? {}) !== 'replica' && this.delayed_members.length > 0,
+      isLinkFull: () => this.#is_link_full,
       now_ms: clock.now_ms,
     });
+  }
+
+  /** Whether this node leads, and cannot form a quorum without a connection that has a backlog. */
+  get #is_link_full(): boolean {
+    const { state, socket } = this.#options;
+    const voters = state.proposer.term?.electorate.voters;
+    if (voters === undefined) return false;
+    const unhindered = voters.filter(
+      (voter) => !socket.hasBacklog(voter) && this.#links.checksOf(voter).own_fault === undefined,
+    );
+    return unhindered.length < quorumSize(voters.length);
   }
 
   #addressOf(peer: AgentIndex): Address | undefined {
@@ -365,7 +377,8 @@ export class Peers {
   }
 
   get majority_round_trip_ms(): number | undefined {
-    return this.#links.majority_round_trip_ms;
+    // The queue of a full link would look like distance, and would follow the leadership to any other node.
+    return this.#is_link_full ? undefined : this.#links.majority_round_trip_ms;
   }
 
   /**

@@ -55,6 +55,7 @@ export class Traffic {
           isLinked: () => true,
           transfer: (peer, onComplete) => this.send(self, peer, TRIAL_BYTES, [], onComplete),
           isDelayed: () => this.isDelayed(self) || isHeld(self),
+          isLinkFull: () => false,
           roundTrip_ms: () => 1,
           writtenBytes: () => this.#written_bytes[self]!,
           now_ms: () => schedule.now_ms,
