@@ -1,6 +1,6 @@
 /**
  * Removes start-up costs that the machine's environment adds to each of the thousands of test processes, seeds the
- * property tests, and protects the run from signals to unrelated processes.
+ * property tests, fails a test on an unhandled rejection, and protects the run from signals to unrelated processes.
  */
 import fc from 'fast-check';
 import { ChildProcess, execFileSync } from 'node:child_process';
@@ -38,10 +38,19 @@ export function runDirectory(): string | undefined {
 }
 
 export function mochaHooks(): Mocha.RootHookObject {
+  process.on('unhandledRejection', throwRejection);
   return {
     beforeAll: [startTimer, hideOmittedFile],
     afterEach: [includeHooksInDuration, guardKill(), forgetConfig],
   };
+}
+
+/**
+ * An unhandled rejection ends a real node, but Mocha's own listener ignores it. As an uncaught exception, it
+ * fails the test that is running.
+ */
+function throwRejection(reason: unknown): never {
+  throw new Error(`unhandled rejection: ${String(reason)}`, { cause: reason });
 }
 
 /** A process that a test starts may load test files again, whose omitted tests have already been counted. */
