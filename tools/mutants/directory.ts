@@ -1,6 +1,6 @@
 import type { Row } from './row.js';
 
-/** Violations of the rules in docs/design/replication.md, which tests on real files detect. */
+/** Violations of the rules in docs/design/capture.md, which tests on real files detect. */
 export const DIRECTORY_MUTANTS = {
   staged_bytes_stay: [
     'D5: bytes that an earlier epoch staged remain in the store.',

@@ -1,5 +1,5 @@
 /**
- * Relates the time of `restore --at` to the entries of one history (docs/design/replication.md, "Timestamps").
+ * Relates the time of `restore --at` to the entries of one history (docs/design/backup.md, "Timestamps").
  *
  * Timestamps normally rise, so the log passes a time once. A corrected clock, or a leader with another clock,
  * makes them go back. The times in the names of objects are then only hints: a segment is named after its

@@ -1,5 +1,5 @@
 /**
- * Decides which history is the latest (docs/design/replication.md, "The latest state"). A timeline
+ * Decides which history is the latest (docs/design/backup.md, "The latest state"). A timeline
  * records what it replaces, so no clock is needed.
  */
 import type { ClusterDescription } from '../../server/backup/protocol.js';

@@ -1,6 +1,6 @@
 /**
- * Finds the restored or recovered cluster that has taken over the backup of another (spec.md, "Tiebreaker
- * timing"). Each segment and each timeline describes the cluster that uploaded it, so no further record is
+ * Finds the restored or recovered cluster that has taken over the backup of another (spec.md, "Successor
+ * clusters"). Each segment and each timeline describes the cluster that uploaded it, so no further record is
  * needed, and a copy that uploads elsewhere or nowhere leaves no trace.
  */
 import type { Successor } from '../../cluster/members/member-list.js';

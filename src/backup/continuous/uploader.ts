@@ -51,7 +51,7 @@ interface Cursor {
   initial?: LocalSnapshot | undefined;
 }
 
-/** Appends a node's chosen entries to the backup (docs/design/replication.md). */
+/** Appends a node's chosen entries to the backup (docs/design/backup.md). */
 export class Uploader {
   #cursor: Cursor | undefined;
   /** Set if the current timeline must not be continued. */

@@ -5,7 +5,7 @@ import type { PeerState } from '../members/peer-state.js';
 import type { ClaimOutcome } from './claim.js';
 
 /**
- * When to claim and when to readmit (spec.md, "Tiebreaker timing"). Safety does not depend on this file. Time
+ * When to claim and when to readmit (docs/design/failover.md, "Pairs"). Safety does not depend on this file. Time
  * is counted in ticks, so a process that resumes after a pause does not blame its peer. Constants without a
  * unit are in leader timeouts.
  */

@@ -30,7 +30,7 @@
  * - A change stays marked until it has been read, so reading can be retried after an error. Staging and
  *   committing consume the differences, so their errors must end the epoch.
  *
- * D1 to D20 in this directory are the rules in docs/design/replication.md.
+ * D1 to D20 in this directory are the rules in docs/design/capture.md.
  */
 import type { BigIntStats } from 'node:fs';
 import { basename } from 'node:path';

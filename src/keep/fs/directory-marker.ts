@@ -7,7 +7,7 @@
  * so it is set aside permanently.
  *
  * Callers only report what has happened: the replica process to its `MarkerWriter`, and the node to
- * `amendDirectoryMarker`. docs/design/replication.md, "The directory marker", lists the effect of each event.
+ * `amendDirectoryMarker`. docs/design/capture.md, "The directory marker", lists the effect of each event.
  *
  * Invariants:
  *

@@ -1,5 +1,5 @@
 /**
- * Decides when the primary is replaced (docs/design/replication.md, "Failover").
+ * Decides when the primary is replaced (docs/design/failover.md, "Replacing the primary").
  *
  * An election costs milliseconds, but a promotion restarts the program, which may take minutes and breaks its
  * connections. Most stalls end sooner by themselves. The primary is therefore replaced for only two reasons:

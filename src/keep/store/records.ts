@@ -1,6 +1,6 @@
 /**
  * The records that describe changes to a directory, and their encoding as chunks
- * (docs/design/replication.md). A chunk has one byte for its encoding, and a body that may be deflated. Each
+ * (docs/design/capture.md). A chunk has one byte for its encoding, and a body that may be deflated. Each
  * record in the body has a kind, fixed fields, and a payload with its length. Names and link targets are byte
  * strings in `latin1`, because Linux does not require them to be UTF-8.
  *

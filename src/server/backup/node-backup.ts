@@ -1,5 +1,5 @@
 /**
- * A node's part in the continuous backup (docs/design/replication.md).
+ * A node's part in the continuous backup (docs/design/backup.md).
  *
  * The backup is a copy of the chosen log, with snapshots, in an object store. The leader runs the uploader in
  * a child process, so that compression and slow requests never delay the protocol. At each interval,

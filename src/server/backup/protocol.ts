@@ -1,4 +1,4 @@
-/** The interface between a node and its uploader process (docs/design/replication.md). */
+/** The interface between a node and its uploader process (docs/design/backup.md). */
 import type { ActiveVersion } from '../../core/types/app-version.js';
 import type { RequestCounts } from '../../object-store/object-store.js';
 import type { Predecessor } from '../../journal/identity.js';

@@ -1,5 +1,5 @@
 /**
- * A scenario for each rule of the journal tracker, J1 to J9 in docs/design/replication.md, and for its verification.
+ * A scenario for each rule of the journal tracker, J1 to J9 in docs/design/capture.md, and for its verification.
  * The commands are those of program/journal_actor.py.
  */
 import type { Scenario, Stage } from './stage.js';

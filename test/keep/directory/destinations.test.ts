@@ -1,4 +1,4 @@
-/** One scenario and one mutant for each row of the table in docs/design/replication.md, "Destinations". */
+/** One scenario and one mutant for each row of the table in docs/design/capture.md, "Destinations". */
 import { expect } from 'chai';
 import {
   closeSync,

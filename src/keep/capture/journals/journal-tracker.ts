@@ -16,7 +16,7 @@
  * - `#failure` or `#cause` is set, so the next comparison is a full one.
  *
  * A write moves down this list, and only a finished comparison removes it. J1 to J9 are the rules in
- * docs/design/replication.md, which has the proof.
+ * docs/design/capture.md, which has the proof.
  */
 import { fstatSync } from 'node:fs';
 import type { Work } from '../../common/work.js';
