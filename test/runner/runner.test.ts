@@ -39,7 +39,11 @@ describe('the test runner', () => {
   it('selects a directory or a file of the source or the build, once', () => {
     const files = ['test/runner/runner.test.ts', 'dist/test/runner/runner.test.js'];
     for (const path of files) expect(selectFiles([path])).to.deep.equal(['runner/runner']);
-    expect(selectFiles(['test/runner', ...files])).to.deep.equal(['runner/runner', 'runner/seeded']);
+    expect(selectFiles(['test/runner', ...files])).to.deep.equal([
+      'runner/runner',
+      'runner/seeded',
+      'runner/unhandled-rejection',
+    ]);
     expect(() => selectFiles(['test/runner', 'test/run'])).to.throw('"test/run" is not a test file');
   });
 
