@@ -190,6 +190,7 @@ export class AppComponents {
       () => state.proposer.term?.next ?? state.acceptor.length,
       {
         snapshotOffer: (isUsable) => this.#snapshotOffer(isUsable),
+        ownSnapshots: () => snapshots.kept,
         awaitsName: () => this.versions.awaits_name,
       },
     );

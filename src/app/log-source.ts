@@ -33,6 +33,7 @@ export function logSource(
     isExecuted: (entry) => wasExecuted(learner, entry),
     isRemembered: (entry, decree) => isWanted(state, entry, decree),
     isMarkedSkipped: (entry) => isMarkedSkipped(learner, entry),
+    responses: (first, end) => state.clients.answers.cache.below(end, first),
     read: async (first, limit) => {
       const kept = fromMemory(state, first, limit);
       if (kept.length > 0) return kept;

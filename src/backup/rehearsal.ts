@@ -13,6 +13,7 @@ import type { Log } from '../common/logging.js';
 import type { LoadFile } from '../snapshots/load-file.js';
 import type { AppSource } from '../app/stream/app-stream.js';
 import type { AppProblem } from '../app/stream/app-problem.js';
+import { Committer, EMPTY_DATABASE } from '../app/stream/committer.js';
 import { differenceAt } from '../app/runtime/divergence/response-check.js';
 import { AppProgram } from '../app/runtime/runner/app-program.js';
 import type { Comparisons } from '../app/runtime/divergence/standby.js';
@@ -27,6 +28,8 @@ const MAX_LEAD_ENTRIES = 4096;
 
 /** A short timeout for responses must leave time for the start of an interpreter or a virtual machine. */
 const MIN_STEP_TIMEOUT_MS = 10_000;
+
+const USED_DATABASE = 'the replay starts at entry 0, but its database is not empty. Run it where it has none';
 
 export interface RehearsalOptions {
   readonly backup: RecoverySource;
@@ -167,13 +170,25 @@ function newProcess(
   if (command === undefined) throw new Error('a rehearsal needs commands');
   const { flag = '--app' } = command;
   let timer: NodeJS.Timeout | undefined;
-  const process = new AppProcess({
+  // A rehearsal never resumes, so it writes no checkpoints. Commits only keep the transaction small.
+  const committer = new Committer({
+    resumed: undefined,
+    isUseful: () => false,
+    write: () => Promise.resolve(undefined),
+    wake: () => process.wake(),
+    now_ms: () => performance.now(),
+  });
+  const process: AppProcess = new AppProcess({
     command,
     log,
     timing: { hang_ms, step_timeout_ms: Math.max(hang_ms, MIN_STEP_TIMEOUT_MS) },
     source,
     // An application with its own database must load the snapshot too.
     chooseState: () => Promise.resolve(state),
+    resume: (token) =>
+      state === undefined && token !== EMPTY_DATABASE
+        ? Promise.reject(new Error(USED_DATABASE))
+        : Promise.resolve({ state, committer }),
     callbacks: {
       ...NO_CLIENTS,
       onAttached,
@@ -189,7 +204,10 @@ function newProcess(
         if (busy) timer = setTimeout(hang, hang_ms);
       },
       onDetached: () => clearTimeout(timer),
-      onAnswer: (entry, answer) => take(entry, textOf(answer)),
+      onAnswer: (entry, answer) => {
+        committer.poll();
+        take(entry, textOf(answer));
+      },
       onAnswerTooLarge: (entry) => take(entry, 'a response that exceeds the size limit'),
       onProblem: (problem) => {
         // A slow step is only a warning. If it reaches its timeout, an exit follows.

@@ -12,7 +12,7 @@ export type StopRequest = 'stop' | 'done';
 /** The components that take part in an orderly stop. */
 export interface LeavingNode {
   readonly state: AgentState;
-  readonly application: Pick<Application, 'end'>;
+  readonly application: Pick<Application, 'commitLast' | 'end'>;
   readonly versions: Pick<Versions, 'leave'>;
   /** Whether the node has call targets. */
   readonly makes_calls: boolean;
@@ -28,7 +28,11 @@ export interface LeavingNode {
  */
 export async function leave(node: LeavingNode, request: StopRequest): Promise<void> {
   const { state, application, versions, makes_calls, backup, tiebreaker, hasEnded } = node;
-  if (request === 'done') return versions.leave({ limit_ms: FINAL_SNAPSHOT_MS, is_prompt: true });
+  if (request === 'done') {
+    await versions.leave({ limit_ms: FINAL_SNAPSHOT_MS, is_prompt: true });
+    if (!hasEnded()) await application.commitLast();
+    return;
+  }
   backup?.beforeStop();
   const led = state.proposer.term !== undefined;
   await tiebreaker?.beginStop();
@@ -38,6 +42,7 @@ export async function leave(node: LeavingNode, request: StopRequest): Promise<vo
     beforeClose: backup && (() => backup.awaitTimeline()),
   });
   if (!hasEnded()) await tiebreaker?.awaitDemotion();
+  if (!hasEnded()) await application.commitLast();
   // Keep the listener open while the application exits, so that late clients are redirected to the new
   // leader.
   if (led && !hasEnded()) await application.end();

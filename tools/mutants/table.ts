@@ -1,4 +1,5 @@
 /** The deliberate bugs that the tests must detect. README.md explains how to add and update a row. */
+import { CHECKPOINT_MUTANTS } from './checkpoints.js';
 import { DIRECTORY_MUTANTS } from './directory.js';
 import { REPLICATION_MUTANTS } from './replication.js';
 import type { Row } from './row.js';
@@ -571,6 +572,7 @@ export const PROTOCOL_MUTANTS = {
     ['cluster/snapshots/snapshot-scheduler', 'return has_version &&', '$& !$on &&'],
     ['app/runtime/resume', 'if (!has_versions', '$& || $on'],
   ],
+  ...CHECKPOINT_MUTANTS,
   every_hang_steps_down: [
     'A leader steps down at each slow entry of a replay.',
     ['app/runtime/app-failures', 'this.#hung_at !== undefined', '!$on && $&'],

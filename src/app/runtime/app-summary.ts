@@ -170,7 +170,8 @@ export function progressCondition(app: AppProgress): Condition | undefined {
 /** Completes "the application …" for a stalled step that delays requests, other than its start or an entry. */
 function stallText({ stalled_step: step, busy }: AppProgress): string | undefined {
   const is_file = (step === 'load' || step === 'save') && busy !== undefined;
-  return is_file || step === 'read' || step === 'exit' ? `${describeWait({ step })} in time` : undefined;
+  const is_other = step === 'read' || step === 'commit' || step === 'exit';
+  return is_file || is_other ? `${describeWait({ step })} in time` : undefined;
 }
 
 function crashCondition(app: AppProgress): Condition {

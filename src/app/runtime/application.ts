@@ -32,6 +32,7 @@ import type { AppSource } from '../stream/app-stream.js';
 import type { TimeSource } from '../stream/log-time.js';
 import type { PendingActions } from '../stream/pending-actions.js';
 import type { AppSummary } from './app-summary.js';
+import type { CheckpointStore } from './checkpoint-store.js';
 import { newPace, readerCallbacks, type Dispatcher } from './dispatcher.js';
 import { ResponseCheck, type Difference } from './divergence/response-check.js';
 import { NO_SENT_RESPONSES, type SentResponses } from './divergence/sent-responses.js';
@@ -67,6 +68,8 @@ export interface ApplicationOptions extends AppProgramOptions {
   readonly step_timeout_ms?: number | undefined;
   /** The snapshots from which it can start. */
   readonly states?: Pick<SnapshotSelector, 'choose' | 'failed' | 'damaged'>;
+  /** The checkpoints from which it can resume. Without them, an application that presents a token is refused. */
+  readonly checkpoints?: Pick<CheckpointStore, 'read' | 'write' | 'discard'> | undefined;
   /** The responses that clients received, which the application must reproduce. */
   readonly sent_responses?: SentResponses & { cut(entry: Entry): void };
   /** Application metadata that persists across restarts of the node. */
@@ -80,6 +83,7 @@ export interface ApplicationOptions extends AppProgramOptions {
   /** Replacements for the process runner and the timers, for the simulator. */
   readonly run?: (options: AppProcessOptions) => AppRunner;
   readonly after?: After;
+  readonly now_ms?: () => number;
 }
 
 /** The active version and the skipped entries, according to the log. */
@@ -89,12 +93,14 @@ export type LoggedAppState = Pick<LearnerState, 'active_version' | 'skips'>;
 export interface ClusterView {
   /** Whether a member has a snapshot that satisfies `isUsable`, and that this node lacks. */
   readonly snapshotOffer: (isUsable: (state: Entry) => boolean) => SnapshotOffer;
+  /** The entries of this node's snapshots. */
+  readonly ownSnapshots: () => readonly Entry[];
   /** See `Versions.awaits_name`. */
   readonly awaitsName: () => boolean;
 }
 
 /** The view of a node that has no peers. */
-const ALONE: ClusterView = { snapshotOffer: () => 'none', awaitsName: () => false };
+const ALONE: ClusterView = { snapshotOffer: () => 'none', ownSnapshots: () => [], awaitsName: () => false };
 
 export abstract class Application {
   protected readonly options: ApplicationOptions;
@@ -383,6 +389,11 @@ export abstract class Application {
 
   closed(connection: ClientConnection): void {
     this.readers?.closed(connection.id);
+  }
+
+  /** Call at the end of an orderly stop. Only a child commits on request. */
+  commitLast(): Promise<void> {
+    return Promise.resolve();
   }
 
   /** Closes all streams. Resolves when the application has exited. */

@@ -16,6 +16,8 @@
  *   of a standby and of a changed program.
  * - A standby or a diverged application saves no snapshot (`can_save`), because other nodes would load it.
  * - The application resumes from its own files only if `decideStart` accepts them.
+ * - A start that does not resume from a checkpoint first deletes them all. A snapshot contains a token too, so a
+ *   database that is partly loaded could otherwise pass for the one that the token describes.
  * - A crash of the application does not stop the node, which continues to vote.
  */
 import type { Condition } from '../../cluster/conditions/condition.js';
@@ -51,13 +53,23 @@ import type { SnapshotChecker, SnapshotFault } from './snapshot-check.js';
 import { StartingState } from './starting-state.js';
 import { limitedLog } from '../../common/logging.js';
 import { FileGuard, type FileUse } from './file-guard.js';
-import type { SnapshotOffer } from './resume.js';
+import { isCheckpointCurrent, type SnapshotOffer } from './resume.js';
+import { describeError } from '../../common/errors.js';
+import { afterTimeout } from '../../common/platform.js';
+import { Committer, EMPTY_DATABASE, type Resumption, type StoredCheckpoint } from '../stream/committer.js';
+import { assertInvariant } from '../../core/state/invariants.js';
 
 /** An application that lags by more entries counts as replaying the log. */
 const MAX_LACKING_ENTRIES = 4096;
 
 /** Time for an application to exit by itself after its connection is closed. */
 const EXIT_MS = 2000;
+
+/** A stopping node waits this long for the last commit. Without it, the next start replays a few entries. */
+const LAST_COMMIT_MS = 2000;
+
+type Checkpoints = NonNullable<ApplicationOptions['checkpoints']>;
+type StartingChoice = () => ReturnType<StartingState['choose']>;
 
 export class ChildApplication extends Application {
   readonly is_child = true;
@@ -69,6 +81,8 @@ export class ChildApplication extends Application {
   #role: AppRole | undefined;
   #process: AppRunner | undefined;
   #source: AppSource | undefined;
+  /** That of the latest run that has presented a token. */
+  #committer: Committer | undefined;
   #is_node_stopping = false;
   #is_retained = false;
   /** The result of the last scan by `mayRestart`. */
@@ -93,6 +107,7 @@ export class ChildApplication extends Application {
     );
     this.#starting_state = new StartingState({
       states: options.states,
+      checkpoints: options.checkpoints,
       role: () => {
         if (this.#role === undefined) throw new Error('the application is not attached to the log');
         return this.#role;
@@ -173,6 +188,7 @@ export class ChildApplication extends Application {
       version,
       done,
       reload,
+      onDiverged: () => this.#discardCheckpoints(),
       onChanged: () => this.onProgramChanged(),
       log,
     });
@@ -192,12 +208,13 @@ export class ChildApplication extends Application {
   }
 
   #newProcess(command: CommandOptions, source: AppSource, driver: Dispatcher, role: AppRole): AppRunner {
-    const { sent_responses = NO_SENT_RESPONSES, log, hang_ms } = this.options;
+    const { sent_responses = NO_SENT_RESPONSES, checkpoints, log, hang_ms } = this.options;
     const { run = (options: AppProcessOptions) => new AppProcess(options) } = this.options;
     const step_timeout_ms = this.consumer.step_timeout_ms ?? this.options.step_timeout_ms;
     return run({
       command,
-      chooseState: (first) => this.#chooseState(first, driver),
+      chooseState: (first) => this.#startAt(first, driver),
+      resume: checkpoints && ((token, has_time) => this.#resume(token, has_time, checkpoints, driver)),
       beforeStart: async () => this.#file_guard?.beforeStart(this.program.versions.scanning),
       source: {
         ...source,
@@ -224,16 +241,72 @@ export class ChildApplication extends Application {
     });
   }
 
-  async #chooseState(first: Entry, driver: Dispatcher): Promise<LoadFile | undefined> {
-    let state = await this.#starting_state.choose(first);
+  /** Chooses the snapshot for an application that has requested the log from `first`. */
+  async #startAt(first: Entry, driver: Dispatcher): Promise<LoadFile | undefined> {
+    // It may change a database without changing the token that an earlier run has left there.
+    if (this.options.checkpoints !== undefined) await this.options.checkpoints.discard();
+    return this.#chooseState(() => this.#starting_state.choose(first), driver);
+  }
+
+  async #chooseState(choose: StartingChoice, driver: Dispatcher): Promise<LoadFile | undefined> {
+    let state = await choose();
     // Another version may have been activated since the process started.
     if (this.#role?.is_active === false && this.options.note?.files !== 'foreign') {
       await this.#file_guard?.markForeign();
-      state = await this.#starting_state.choose(first);
+      state = await choose();
     }
     // The application will not repeat the responses to the entries in the snapshot.
     if (state !== undefined) driver.dispatch({ type: 'recalled', answers: state.answers });
     return state;
+  }
+
+  /** Chooses the state for an application that has presented the token in its database. */
+  async #resume(
+    token: string,
+    has_time: boolean,
+    checkpoints: Checkpoints,
+    driver: Dispatcher,
+  ): Promise<Resumption> {
+    if (token === EMPTY_DATABASE) {
+      const hasSnapshot = (): boolean =>
+        this.cluster.ownSnapshots().some((at) => this.#role?.mayBeginWith(at));
+      const state = await this.#chooseState(() => this.#starting_state.chooseForEmpty(hasSnapshot), driver);
+      return { state, committer: this.#newCommitter(checkpoints) };
+    }
+    const checkpoint = await checkpoints.read(token);
+    // A divergence may be reported while the choice is pending.
+    const resumable = (): Entry | undefined =>
+      checkpoint?.has_time === has_time && this.answers.difference === undefined
+        ? checkpoint.entry
+        : undefined;
+    const snapshot = await this.#chooseState(() => this.#starting_state.chooseAt(resumable), driver);
+    if (snapshot !== undefined) return { state: snapshot, committer: this.#newCommitter(checkpoints) };
+    assertInvariant(checkpoint !== undefined, 'an application resumes only from a checkpoint', {});
+    driver.dispatch({ type: 'recalled', answers: checkpoint.answers });
+    return { state: checkpoint, committer: this.#newCommitter(checkpoints, checkpoint) };
+  }
+
+  #newCommitter(checkpoints: Checkpoints, resumed?: StoredCheckpoint): Committer {
+    const { now_ms = () => performance.now() } = this.options;
+    const responses = this.#source?.responses ?? (() => []);
+    const first = (): Entry => this.#source?.first() ?? entry(0);
+    this.#committer = new Committer({
+      resumed: resumed && { token: resumed.token, bytes: resumed.bytes },
+      isUseful: (at) =>
+        this.#has_active_state &&
+        isCheckpointCurrent(at, { log_start: first(), active_version: this.logged.active_version }),
+      write: (prepared, complete) => checkpoints.write(responses, prepared, complete),
+      wake: () => this.#process?.wake(),
+      now_ms,
+    });
+    return this.#committer;
+  }
+
+  /** Call when the application's state has proved wrong. The next start repeats this, and fails if it does. */
+  #discardCheckpoints(): void {
+    this.options.checkpoints?.discard().catch((error: unknown) => {
+      this.options.log('warn', 'app-state-file', `cannot delete the checkpoints: ${describeError(error)}`);
+    });
   }
 
   #processCallbacks(driver: Dispatcher, role: AppRole): AppProcessCallbacks {
@@ -262,6 +335,7 @@ export class ChildApplication extends Application {
       },
       onDamaged: () => {
         this.#starting_state.markDamaged();
+        this.#discardCheckpoints();
         states?.damaged();
       },
       onBusy: (busy) => {
@@ -446,6 +520,7 @@ export class ChildApplication extends Application {
   /** Call periodically, because a waiting application depends on the other members and on the disk. */
   poll(): void {
     this.#starting_state.retry();
+    this.#committer?.poll();
     this.#guardFiles();
   }
 
@@ -670,6 +745,20 @@ export class ChildApplication extends Application {
     const value = this.answers.may_answer && !this.is_standby ? this.#reads.lookUp(index, read) : undefined;
     if (value !== undefined) this.driver?.dispatch({ type: 'read-answered', ticket: read.ticket, value });
     return value !== undefined;
+  }
+
+  /**
+   * Has the application commit its database, after which it receives no further entry. Call while the core still
+   * runs, because the checkpoint takes the last responses from its cache.
+   */
+  override async commitLast(): Promise<void> {
+    const { after = afterTimeout } = this.options;
+    const committer = this.#committer;
+    if (committer === undefined) return;
+    await new Promise<void>((resolve) => {
+      const cancel = after(LAST_COMMIT_MS, resolve);
+      void committer.finish().then(cancel).then(resolve);
+    });
   }
 
   override async end(): Promise<void> {

@@ -1,12 +1,14 @@
+import { randomBytes } from 'node:crypto';
 import { stat } from 'node:fs/promises';
 import { ResponseDigests } from '../../journal/response-digests.js';
 import type { ApplicationMetadata } from '../../journal/application-metadata.js';
 import type { Identity } from '../../journal/identity.js';
 import { disk } from '../../journal/storage.js';
-import type { Log } from '../../common/logging.js';
+import { limitedLog, type Log } from '../../common/logging.js';
 import type { SnapshotSelector } from '../../cluster/snapshots/snapshot-selector.js';
 import { AppExchange } from './runner/app-exchange.js';
 import type { Application, ApplicationOptions } from './application.js';
+import { CheckpointStore } from './checkpoint-store.js';
 import { ChildApplication } from './child-application.js';
 import { ExternalApplication } from './external-application.js';
 import { SnapshotCheck } from './snapshot-check.js';
@@ -46,6 +48,12 @@ export async function openApplication(
   const findShared = async (pid: number): Promise<string | undefined> =>
     findSharedFile(pid, (await stat(data_dir)).birthtimeMs);
   const consumer = consumerOf(options);
+  const checkpoints = new CheckpointStore({
+    storage: disk,
+    directory: data_dir,
+    randomHex: (bytes) => randomBytes(bytes).toString('hex'),
+    log: limitedLog(log, () => performance.now()),
+  });
   const application = newApplication({
     command,
     version: version === undefined ? undefined : parseAppVersion(version),
@@ -56,6 +64,7 @@ export async function openApplication(
     hang_ms: timesFrom(options).request_timeout_ms,
     step_timeout_ms: options.start_timeout_ms,
     states: exchange?.withCopies(states) ?? states,
+    checkpoints: consumer.has_versions ? checkpoints : undefined,
     exchange,
     sent_responses: record,
     note,

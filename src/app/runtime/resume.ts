@@ -5,10 +5,12 @@
  * database outlives the process. Another version may have changed it, or it may belong to another log, and
  * responses such as "ok" would not reveal that. The node therefore records who has used the files
  * (`FileTrust`), and replaces them with a snapshot unless that record proves that they match the log.
+ *
+ * An application that presents a token instead is subject to the same rules, at the entry of its checkpoint.
  */
 import type { AgentState } from '../../core/state/state.js';
 import type { ActiveVersion } from '../../core/types/app-version.js';
-import type { Entry } from '../../core/types/ids.js';
+import { entry as entryOf, type Entry } from '../../core/types/ids.js';
 import type { FileTrust } from '../../journal/application-metadata.js';
 
 /** Whether a reachable member has a snapshot that this node could use; `unknown` until a leader has reported. */
@@ -56,6 +58,38 @@ export function decideStart(inputs: StartInputs): StartDecision {
   if (!may_begin) return 'require-snapshot';
   const may_continue = first === 0 ? mayReplay(inputs) : is_sound && mayUseFiles(inputs);
   return may_continue ? 'prefer-snapshot' : 'require-snapshot';
+}
+
+/**
+ * Decides how an application starts that reports an empty database. So may one that has used its files without
+ * tokens before, so they count as foreign unless the cluster is new. `has_snapshot`: this node has one that
+ * the application may load. Even if that keeps failing, it must not replay the log instead.
+ */
+export function decideEmptyStart(inputs: Omit<StartInputs, 'first'>, has_snapshot: boolean): StartDecision {
+  if (has_snapshot) return 'require-snapshot';
+  const files = inputs.files === 'unknown' ? 'unknown' : 'foreign';
+  return decideStart({ ...inputs, files, first: entryOf(0) });
+}
+
+/**
+ * Decides how an application starts whose token is not that of an empty database. `first` is the entry of the
+ * token's checkpoint, or undefined if this node has none. Nothing is then known about the database, so only a
+ * snapshot can replace it.
+ */
+export function decideResume(inputs: Omit<StartInputs, 'first'>, first: Entry | undefined): StartDecision {
+  if (first === undefined || !isCheckpointCurrent(first, inputs)) return 'require-snapshot';
+  return decideStart({ ...inputs, first }) === 'resume' ? 'resume' : 'require-snapshot';
+}
+
+/**
+ * Whether the log continues from a checkpoint of this entry. An activation may have changed the responses to
+ * earlier entries, which the checkpoint would restore.
+ */
+export function isCheckpointCurrent(
+  entry: Entry,
+  { log_start, active_version }: Pick<StartInputs, 'log_start' | 'active_version'>,
+): boolean {
+  return entry >= log_start && entry > (active_version?.at ?? 0);
 }
 
 /**

@@ -13,12 +13,21 @@ import { Latch } from '../../common/latch.js';
 import type { SnapshotSelector } from '../../cluster/snapshots/snapshot-selector.js';
 import { entry, type Entry } from '../../core/types/ids.js';
 import type { AppRole } from './app-role.js';
-import { decideStart, type StartDecision, type StartInputs } from './resume.js';
+import type { CheckpointStore } from './checkpoint-store.js';
+import {
+  decideEmptyStart,
+  decideResume,
+  decideStart,
+  type StartDecision,
+  type StartInputs,
+} from './resume.js';
 
 type Chosen = Awaited<ReturnType<SnapshotSelector['choose']>>;
 
 export interface StartingStateOptions {
   readonly states: Pick<SnapshotSelector, 'choose'> | undefined;
+  /** They are deleted before a snapshot is selected. */
+  readonly checkpoints?: Pick<CheckpointStore, 'discard'> | undefined;
   readonly role: () => Pick<AppRole, 'is_active' | 'mayBeginWith'>;
   /** The inputs of `decideStart` that concern the node. */
   readonly situation: () => Omit<StartInputs, 'first' | 'is_damaged' | 'is_active' | 'may_begin'>;
@@ -96,18 +105,36 @@ export class StartingState {
    * Chooses the snapshot for an application that has requested the log from `first`. Resolves to undefined if
    * it continues there.
    */
-  async choose(first: Entry): Promise<Chosen> {
+  choose(first: Entry): Promise<Chosen> {
+    return this.#choose(first, () => decideStart({ ...this.#inputs(first), first }));
+  }
+
+  /** Like `choose`, for the token of an empty database. */
+  chooseForEmpty(hasSnapshot: () => boolean): Promise<Chosen> {
+    return this.#choose(entry(0), () => decideEmptyStart(this.#inputs(entry(0)), hasSnapshot()));
+  }
+
+  /**
+   * Like `choose`, for a database that is not empty. `checkpoint` returns the entry that its token names, if
+   * any. Resolves to undefined only if the application continues there.
+   */
+  chooseAt(checkpoint: () => Entry | undefined): Promise<Chosen> {
+    const first = checkpoint() ?? entry(0);
+    return this.#choose(first, () => decideResume(this.#inputs(first), checkpoint()));
+  }
+
+  async #choose(first: Entry, decide: () => StartDecision): Promise<Chosen> {
     const request = {};
     this.#request = request;
     try {
       for (;;) {
         await this.#deferral?.passed();
-        const decision = this.#decide(first);
+        const decision = decide();
         const state = decision === 'resume' ? undefined : await this.#select(decision);
         if (this.#request !== request) throw new Error('the application has disconnected');
         // The log may have grown while the snapshots were read.
         const is_valid = state === undefined || this.#options.role().mayBeginWith(state.entry);
-        if (!is_valid || decision !== this.#decide(first)) continue;
+        if (!is_valid || decision !== decide()) continue;
         if (state !== undefined || decision !== 'require-snapshot') return this.#accept(first, state);
         this.#retry = new Latch();
         await this.#retry.passed();
@@ -117,14 +144,15 @@ export class StartingState {
     }
   }
 
-  #decide(first: Entry): StartDecision {
+  #inputs(first: Entry): Omit<StartInputs, 'first'> {
     const { is_active, mayBeginWith } = this.#options.role();
-    const own = { first, is_active, is_damaged: this.#is_damaged, may_begin: mayBeginWith(first) };
-    return decideStart({ ...this.#options.situation(), ...own });
+    const own = { is_active, is_damaged: this.#is_damaged, may_begin: mayBeginWith(first) };
+    return { ...this.#options.situation(), ...own };
   }
 
   async #select(decision: StartDecision): Promise<Chosen> {
-    const { states, situation } = this.#options;
+    const { states, checkpoints, situation } = this.#options;
+    if (checkpoints !== undefined) await checkpoints.discard();
     const role = this.#options.role();
     const avoided = this.#avoided;
     if (avoided !== undefined) {

@@ -21,6 +21,7 @@ import type { PendingAction } from '../../core/types/pending-action.js';
 import type { LoadFile } from '../../snapshots/load-file.js';
 import type { AppSource, Suspects } from './app-stream.js';
 import type { ClientRefusal } from '../../net/clients/client-connection.js';
+import type { Resumption } from './committer.js';
 import { LogStream } from './log-stream.js';
 import type { CatchUpThrottle } from '../../net/log/catch-up-throttle.js';
 import type { PendingActions } from './pending-actions.js';
@@ -49,11 +50,23 @@ export interface LogReadersOptions {
    * snapshot, it receives the log from there.
    */
   readonly state?: ((first: Entry) => Promise<LoadFile | undefined>) | undefined;
+  /** Like `state`, for an application that presents the token in its database. */
+  readonly resume?: ((token: string, has_time: boolean) => Promise<Resumption>) | undefined;
   /** Returns a promise that a new application must wait for, if any. */
   readonly until?: (() => Promise<void> | undefined) | undefined;
   /** The range in which the application last crashed. */
   readonly suspects?: Suspects | undefined;
 }
+
+/** The alarms and calls of the previous run are unknown without a snapshot or a checkpoint. */
+const LATER_WITH_ENTRY =
+  'an application that sets "later" cannot resume from an entry: implement save and load, or start at entry 0';
+
+const INVALID_RESUME =
+  'an application that sets "resume" must be started with --app, implement save and load, and request entry 0';
+
+/** Without `state`, an application starts at the entry that it requests. */
+type Start = Partial<Resumption>;
 
 /** A reader receives the log, possibly after a snapshot. */
 type Stream = LogStream | SnapshotStream;
@@ -179,16 +192,25 @@ export class LogReaders {
     if (message.request.noset && (message.snapshot === NEWEST_SNAPSHOT || message.objects !== undefined)) {
       return this.#sendSnapshot(connection, message);
     }
-    const first = message.entry;
     const is_reader = message.request.noset || connection.may_be_app === false;
     const is_free = this.#app === undefined && this.#choosing === undefined;
     const may_answer = !is_reader && is_free && this.#options.mayRegister();
     const until = may_answer ? this.#options.until?.() : undefined;
     if (until !== undefined) return void this.#openAfter(until, connection, message);
-    if (may_answer && message.later === true && first > 0) return this.#refuseState(connection, message);
-    if (may_answer && message.saves === true && this.#options.state !== undefined) {
-      void this.#choose(connection, message, this.#options.state);
-    } else this.#begin(connection, message, may_answer);
+    if (may_answer) this.#openApplication(connection, message);
+    else this.#begin(connection, message, false);
+  }
+
+  #openApplication(connection: ReaderConnection, message: ClientApp): void {
+    const { state, resume } = this.#options;
+    const { entry: first, resume: token, saves = false, later = false } = message;
+    if (token !== undefined) {
+      if (resume === undefined || !saves || first > 0) this.#refuseStart(connection, message, INVALID_RESUME);
+      else void this.#choose(connection, message, () => resume(token, later));
+    } else if (later && first > 0) this.#refuseStart(connection, message, LATER_WITH_ENTRY);
+    else if (saves && state !== undefined) {
+      void this.#choose(connection, message, async () => ({ state: await state(first) }));
+    } else this.#begin(connection, message, true);
   }
 
   async #openAfter(until: Promise<void>, connection: ReaderConnection, message: ClientApp): Promise<void> {
@@ -203,12 +225,12 @@ export class LogReaders {
   async #choose(
     connection: ReaderConnection,
     message: ClientApp,
-    choose: (first: Entry) => Promise<LoadFile | undefined>,
+    choose: () => Promise<Start>,
   ): Promise<void> {
     this.#choosing = connection.id;
     try {
-      const state = await choose(message.entry);
-      if (this.#choosing === connection.id) this.#begin(connection, message, true, state);
+      const start = await choose();
+      if (this.#choosing === connection.id) this.#begin(connection, message, true, start);
     } catch (error) {
       if (this.#choosing !== connection.id) return;
       const text = `could not be given its initial snapshot: ${error instanceof Error ? error.message : String(error)}`;
@@ -219,10 +241,10 @@ export class LogReaders {
     }
   }
 
-  #begin(connection: ReaderConnection, message: ClientApp, may_answer: boolean, state?: LoadFile): void {
+  #begin(connection: ReaderConnection, message: ClientApp, may_answer: boolean, start: Start = {}): void {
     const { source } = this.#options;
     const first = message.entry;
-    if (first < source.first() && state === undefined) {
+    if (first < source.first() && start.state === undefined) {
       if (may_answer) this.#reportStateless(first);
       this.#openCompacted(connection, message);
     } else if (message.request.noset) {
@@ -232,7 +254,7 @@ export class LogReaders {
     } else if (!may_answer) {
       this.#add(connection, this.#stream(connection, first, { kind: 'reader' }));
     } else {
-      this.#register(connection, message, state);
+      this.#register(connection, message, start);
     }
   }
 
@@ -293,10 +315,7 @@ export class LogReaders {
     );
   }
 
-  /** Rejects resuming from an entry, because the alarms and calls of the previous run are unknown here. */
-  #refuseState(connection: ReaderConnection, message: ClientApp): void {
-    const text =
-      'an application that sets "later" cannot resume from an entry: implement save and load, or start at entry 0';
+  #refuseStart(connection: ReaderConnection, message: ClientApp, text: string): void {
     connection.refuse('not-allowed', text, message.request);
     this.#options.callbacks.onProblem({ kind: 'refused', text, cause: `was refused: ${text}` });
   }
@@ -316,16 +335,16 @@ export class LogReaders {
     this.#wakeReader(this.#app.id);
   }
 
-  #register(connection: ReaderConnection, message: ClientApp, state: LoadFile | undefined): void {
+  #register(connection: ReaderConnection, message: ClientApp, { state, committer }: Start): void {
     const { source, callbacks, hang_ms, suspects } = this.#options;
     const isStuck = (): boolean => {
       const stream = this.#readers.get(connection.id)?.stream;
       return stream instanceof LogStream && stream.stuck;
     };
     const about = { source, callbacks, hang_ms, suspects, isStuck };
-    const app = new RegisteredApp({ id: connection.id, message, state, ...about });
+    const app = new RegisteredApp({ id: connection.id, message, state, committer, ...about });
     this.#app = app;
-    if (state !== undefined) connection.send(app.files.load(state));
+    if (state !== undefined && 'file' in state) connection.send(app.files.load(state));
     callbacks.onAttached(app.first, message.reads === true, message.later === true);
     if (this.#app !== app) return;
     this.#add(connection, this.#stream(connection, app.first, app.mode));

@@ -22,6 +22,7 @@ import { MessageType, type AppResponse, type LogResponse } from '../../core/type
 import type { PendingAction } from '../../core/types/pending-action.js';
 import { systemEntryOf, type SystemEntry } from '../../core/types/system-entry.js';
 import type { StoredEntry } from '../../core/types/record.js';
+import type { CachedResponse } from '../../core/types/snapshot.js';
 import type { LogTime, TimeSource } from './log-time.js';
 import type { SnapshotOpener } from '../../net/log/snapshot-stream.js';
 import { validateActions, PendingActions } from './pending-actions.js';
@@ -34,6 +35,9 @@ export const MAX_UNANSWERED_ENTRIES = 256;
 
 /** Number of past outcomes retained, solely to classify unexpected responses. */
 const REMEMBERED_OUTCOMES = 4 * MAX_UNANSWERED_ENTRIES;
+
+/** The approximate size of an entry in the journal, in addition to its value. */
+const ENTRY_OVERHEAD_BYTES = 128;
 
 /** The log as an application stream needs it. The driver implements this. */
 export interface AppSource {
@@ -61,6 +65,8 @@ export interface AppSource {
   readonly openSnapshot?: SnapshotOpener;
   /** A peer receives a snapshot in place of the entries below this one, because an attachment is lost. */
   readonly firstIntact?: () => Entry;
+  /** Lazily returns the cached responses from entry `first` to below `end`. Absent if none are cached. */
+  readonly responses?: (first: Entry, end: Entry) => Iterable<CachedResponse>;
 }
 
 /** Consecutive entries as newline-terminated LogResponses. */
@@ -126,6 +132,8 @@ export class AppStream {
   readonly #time: LogTime | undefined;
   /** The application's pending alarms and calls. */
   readonly pending_actions: PendingActions;
+  /** The approximate size of the entries that the application has received. */
+  offered_bytes = 0;
   /** Caches the last result of `#read`. */
   #seen: { readonly entry: Entry; readonly content: SystemContent } | undefined;
 
@@ -188,6 +196,16 @@ export class AppStream {
     return this.#time?.is_known === false;
   }
 
+  /** Whether the application receives the time. */
+  get has_time(): boolean {
+    return this.#time !== undefined;
+  }
+
+  /** The logged time before `next`; undefined if there is none, or the application does not receive it. */
+  get time_ms(): number | undefined {
+    return this.#time?.has_begun === true ? this.#time.entry_ms : undefined;
+  }
+
   /** Whether the actions requested by all entries before `next` are known. */
   get is_settled(): boolean {
     return this.#time === undefined || this.unanswered === 0;
@@ -235,6 +253,7 @@ export class AppStream {
       this.#remember(entry, 'gap');
       return undefined;
     }
+    this.offered_bytes += ENTRY_OVERHEAD_BYTES + decree.value.length;
     const may_be_silent = this.#time === undefined;
     const noset = may_be_silent && !this.#source.isRemembered(entry, decree);
     const request: Request = { id: decree.id, no: decree.no, noset };
@@ -254,6 +273,7 @@ export class AppStream {
       return undefined;
     }
     this.#awaited.push({ entry, request: NO_REQUEST });
+    this.offered_bytes += ENTRY_OVERHEAD_BYTES + event.value.length;
     const time_ms = this.#time?.entry_ms ?? 0;
     return { type: MessageType.LogResponse, request: NO_REQUEST, entry, ...event, time_ms, later: true };
   }

@@ -4,10 +4,11 @@ import type { After } from '../../common/platform.js';
 import type { AppFiles } from './app-files.js';
 import type { AppReads } from './app-reads.js';
 import type { AppStream } from './app-stream.js';
+import type { Committer } from './committer.js';
 
 /** A message whose response the application owes. For a read, `entry` is the read index. */
 export interface ConnectedStep {
-  readonly step: 'load' | 'entry' | 'read' | 'save';
+  readonly step: 'load' | 'entry' | 'read' | 'save' | 'commit';
   readonly entry: Entry;
 }
 
@@ -15,11 +16,12 @@ export interface HangWatchOptions {
   readonly stream: Pick<AppStream, 'first_unanswered' | 'next'>;
   readonly reads: Pick<AppReads, 'due'>;
   readonly files: Pick<AppFiles, 'busy' | 'pending'>;
+  readonly committer?: Pick<Committer, 'pending'> | undefined;
   /** Whether the application has stopped reading its input. */
   readonly isStuck: () => boolean;
   readonly hang_ms: number;
   readonly after: After;
-  /** Called once when the response to an entry or a read has been due for an entire interval of `hang_ms`. */
+  /** Called once when the response to an entry, a read or a commit has been due for an entire interval of `hang_ms`. */
   readonly onHang: (late: ConnectedStep) => void;
 }
 
@@ -39,13 +41,14 @@ export class HangWatch {
 
   /** The step whose response must arrive first. A request that merely waits behind others is not due. */
   get due(): ConnectedStep | undefined {
-    const { stream, reads, files } = this.#options;
+    const { stream, reads, files, committer } = this.#options;
     const { first_unanswered: entry } = stream;
     const file = files.busy === undefined ? undefined : files.pending;
     if (file !== undefined && file.entry <= (entry ?? Infinity)) return file;
     const read = reads.due;
     if (read !== undefined && read.next <= (entry ?? Infinity)) return { step: 'read', entry: read.entry };
-    return entry === undefined ? undefined : { step: 'entry', entry };
+    if (entry !== undefined) return { step: 'entry', entry };
+    return committer?.pending === undefined ? undefined : { step: 'commit', entry: committer.pending };
   }
 
   /** The step that is overdue, or else a load or save in progress. */
@@ -53,7 +56,7 @@ export class HangWatch {
     return this.hanging ?? this.#options.files.pending;
   }
 
-  /** Call with each response to an entry or a read. */
+  /** Call with each response to an entry, a read or a commit. */
   onProgress(): void {
     this.hanging = undefined;
   }

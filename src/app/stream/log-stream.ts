@@ -3,7 +3,7 @@
  *
  * `#pump` sends the current batch as far as the connection and the application's window allow, and then reads
  * the next from memory or the journal. At the commit index the stream waits for `wake`. For the application,
- * it also inserts reads and requests to save a snapshot between the entries.
+ * it also inserts reads and requests to commit or to save a snapshot between the entries.
  *
  * Invariants:
  *
@@ -20,6 +20,7 @@ import { MessageType, type LogResponse } from '../../core/types/message.js';
 import type { StoredEntry } from '../../core/types/record.js';
 import type { AppFiles } from './app-files.js';
 import type { AppReads } from './app-reads.js';
+import type { Committer } from './committer.js';
 import { AppStream, type AppSource, type LogLines } from './app-stream.js';
 import type { ReadBatch, CatchUpThrottle } from '../../net/log/catch-up-throttle.js';
 import type { StreamSink } from '../../net/log/stream-sink.js';
@@ -56,6 +57,7 @@ export interface LogStreamOptions {
         readonly stream: AppStream;
         readonly files?: AppFiles;
         readonly reads?: AppReads;
+        readonly committer?: Committer | undefined;
       }
     | { readonly kind: 'reader' | 'raw' };
   /** Delays batches. Without it, the next batch is read in the next tick. */
@@ -118,7 +120,7 @@ export class LogStream {
     const { sink, mode } = this.#options;
     if (mode.kind !== 'app' || mode.reads === undefined || mode.stream.lacks_time) return;
     // A read that kills the process would discard the buffered response, and the entry would be blamed again.
-    if (mode.stream.awaits_suspect) return;
+    if (mode.stream.awaits_suspect || mode.committer?.holds_reads === true) return;
     while (!this.#stopped && mode.reads.isReady(this.#next)) {
       if (!sink.writable) return this.#awaitCapacity();
       sink.send(mode.reads.take(this.#next));
@@ -132,6 +134,7 @@ export class LogStream {
         this.#awaitCapacity();
         return;
       }
+      if (this.#awaitsCommit()) return;
       const { mode } = this.#options;
       if (mode.kind === 'app' && mode.files?.isDue(this.#next) === true) {
         // The snapshot must include the actions requested by all earlier responses.
@@ -146,6 +149,15 @@ export class LogStream {
       else if (this.#lines !== undefined) this.#sendLines(this.#lines);
       else return this.#readOn();
     }
+  }
+
+  /** Sends a commit request if one is ready. Returns whether the entries must wait for a commit. */
+  #awaitsCommit(): boolean {
+    const { mode, sink } = this.#options;
+    if (mode.kind !== 'app' || mode.committer === undefined) return false;
+    const step = mode.committer.step(mode.files?.isDue(this.#next) === true);
+    if (typeof step === 'object') sink.send(step);
+    return step !== 'continue';
   }
 
   #send(next: StoredEntry): void {

@@ -10,6 +10,7 @@ import type { LoadFile } from '../../snapshots/load-file.js';
 import { AppReads, passOn, whyNoRead, type SentRead } from './app-reads.js';
 import { AppStream, MAX_UNANSWERED_ENTRIES, type AppSource, type Suspects } from './app-stream.js';
 import { refusal, type AppProblem } from './app-problem.js';
+import { UNREQUESTED_COMMIT, type CheckpointState, type Committer } from './committer.js';
 import { HangWatch, type ConnectedStep } from './hang-watch.js';
 import type { LogStreamOptions } from './log-stream.js';
 import { LogTime } from './log-time.js';
@@ -66,8 +67,10 @@ export interface RegisteredAppOptions {
   readonly id: ConnectionId;
   /** The message with which the application registered. */
   readonly message: ClientApp;
-  /** The snapshot to load, if any. */
-  readonly state: LoadFile | undefined;
+  /** The snapshot that it loads, or the checkpoint at which it continues, if any. */
+  readonly state: LoadFile | CheckpointState | undefined;
+  /** Set if it commits a database on request. */
+  readonly committer?: Committer | undefined;
   readonly source: AppSource;
   readonly callbacks: ReaderCallbacks;
   readonly hang_ms: number | undefined;
@@ -106,7 +109,7 @@ export class RegisteredApp {
   #invalid: InvalidResponse | undefined;
 
   constructor(options: RegisteredAppOptions) {
-    const { message, state, source, callbacks, suspects } = options;
+    const { message, state, source, callbacks, suspects, committer } = options;
     this.#options = options;
     this.first = state?.entry ?? message.entry;
     this.files = new AppFiles((busy) => callbacks.onBusy?.(busy));
@@ -120,11 +123,13 @@ export class RegisteredApp {
       state?.open,
       suspects,
     );
+    committer?.attach(this.#bookkeeping);
     this.#reads = new AppReads(time);
     this.#watch = new HangWatch({
       stream: this.#bookkeeping,
       reads: this.#reads,
       files: this.files,
+      committer,
       isStuck: options.isStuck,
       hang_ms: options.hang_ms ?? APP_HANG_MS,
       after: afterUnreferenced,
@@ -138,7 +143,8 @@ export class RegisteredApp {
 
   /** The mode for its `LogStream`. */
   get mode(): LogStreamOptions['mode'] {
-    return { kind: 'app', stream: this.#bookkeeping, files: this.files, reads: this.#reads };
+    const { committer } = this.#options;
+    return { kind: 'app', stream: this.#bookkeeping, files: this.files, reads: this.#reads, committer };
   }
 
   get reads(): AppReads {
@@ -230,6 +236,7 @@ export class RegisteredApp {
   /** Handles a response. Returns false if the application cannot continue and must restart. */
   answer(message: AppResponse): boolean {
     if (message.save !== undefined || message.load !== undefined) return this.#answerFile(message);
+    if (message.commit !== undefined) return this.#answerCommit(message);
     if (message.read === true) this.#answerRead(message);
     else this.#answerEntry(message);
     return true;
@@ -243,6 +250,14 @@ export class RegisteredApp {
     const cause = is_lost ? { cause: `cannot load its state: ${textOf(message.value)}` } : {};
     this.#options.callbacks.onProblem({ kind: 'state-file', text, ...cause });
     return !is_lost;
+  }
+
+  #answerCommit(message: AppResponse): boolean {
+    const { committer, callbacks } = this.#options;
+    const cause = committer === undefined ? UNREQUESTED_COMMIT : committer.answered(message);
+    if (cause === undefined) this.#onProgress();
+    else callbacks.onProblem({ kind: 'state-file', text: `the application ${cause}`, cause });
+    return cause === undefined;
   }
 
   #answerEntry(message: AppResponse): void {
@@ -327,6 +342,7 @@ export class RegisteredApp {
     const { callbacks } = this.#options;
     const { step } = this.#watch.due ?? this.files.pending ?? {};
     const unloaded = this.files.end();
+    this.#options.committer?.end();
     if (unloaded !== undefined) callbacks.onLoadFailed?.(unloaded);
     callbacks.onDetached(this.#bookkeeping.first_unanswered, this.#bookkeeping.next, step);
   }
@@ -338,7 +354,7 @@ export class RegisteredApp {
 
   #reportHanging({ step, entry }: ConnectedStep): void {
     const { hang_ms = APP_HANG_MS } = this.#options;
-    const what = step === 'read' ? 'a read' : `entry ${entry}`;
+    const what = step === 'entry' ? `entry ${entry}` : `a ${step}`;
     const instead = this.#fault === undefined ? '' : `; it sent an invalid message instead: ${this.#fault}`;
     const text = `the application has not answered ${what} for ${hang_ms} ms or more${instead}`;
     this.#options.callbacks.onProblem({ kind: 'hanging', text, entry });

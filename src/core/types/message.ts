@@ -311,6 +311,9 @@ const GENERATION = optional(counter());
 const SAVE = optional(TEXT);
 const LOAD = optional(TEXT);
 
+/** Extension: the token that the application commits with its changes (spec.md, "Checkpoints"). */
+const COMMIT = optional(TEXT);
+
 /**
  * Extension: the cluster name from ClientConn. Nodes of other clusters reject a client that repeats it, so a
  * client cannot switch clusters by accident (spec.md, "Connecting").
@@ -527,6 +530,7 @@ export const MESSAGES = {
     answer: optional(TEXT),
     /** Extension: the chunk is not in `value`, but in this many raw bytes after the line. */
     raw_bytes: optional(counter()),
+    commit: COMMIT,
   },
   /**
    * App, log reader or agent → node: stream the log. Extensions: from `entry`; with `request.noset`, the raw
@@ -556,6 +560,8 @@ export const MESSAGES = {
     format: optional(counter()),
     /** Extension: the application requests the time and may schedule alarms and calls. */
     later: optional(FLAG),
+    /** Extension: the token in the application's database, or `new` if that is empty (spec.md, "Checkpoints"). */
+    resume: optional(TEXT),
   },
   /** Application → node: the response to `entry` or to a read. */
   AppResponse: {
@@ -568,6 +574,7 @@ export const MESSAGES = {
     token: TOKEN,
     later: optional({ kind: 'list', fields: LATER }),
     call: optional({ kind: 'list', fields: CALL }),
+    commit: COMMIT,
   },
   /** Any program → node: shut down. Intended for test scripts. */
   Done: { token: TOKEN },

@@ -1,5 +1,13 @@
 import { expect } from 'chai';
-import { decideStart, type StartDecision, type StartInputs } from '../../../src/app/runtime/resume.js';
+import { withMutant } from '../../../tools/mutants/switches.js';
+import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
+import {
+  decideEmptyStart,
+  decideResume,
+  decideStart,
+  type StartDecision,
+  type StartInputs,
+} from '../../../src/app/runtime/resume.js';
 import { entry } from '../../../src/core/types/ids.js';
 
 /** The active version restarts with the database that it has written. */
@@ -73,3 +81,52 @@ describe('the start of an application that can load snapshots', () => {
     }
   }
 });
+
+describe('the start of an application that presents a token', () => {
+  const CHECKPOINT = entry(50);
+  const INCLUDES_SKIP = { ...RESTART, may_begin: false };
+
+  it('resumes at a checkpoint, even one that is ahead of the commit index', () => {
+    expect(decideResume(RESTART, CHECKPOINT)).to.equal('resume');
+    expect(decideResume({ ...RESTART, committed: entry(10) }, CHECKPOINT)).to.equal('resume');
+  });
+
+  it('requires a snapshot without a checkpoint', () => {
+    expect(decideResume(RESTART, undefined)).to.equal('require-snapshot');
+  });
+
+  for (const [title, change] of Object.entries<Partial<StartInputs>>({
+    'foreign files': { files: 'foreign' },
+    'shared files in a new cluster': SHARED,
+    'damaged files': { is_damaged: true },
+    'a standby': { is_active: false },
+    'a compacted entry': { log_start: entry(51) },
+    'a skipped entry': INCLUDES_SKIP,
+    'a later rewrite': { active_version: { version: 'v1', at: entry(55), void_from: entry(40) } },
+  })) {
+    it(`requires a snapshot despite a checkpoint with ${title}`, () => {
+      expect(decideResume({ ...RESTART, ...change }, CHECKPOINT)).to.equal('require-snapshot');
+    });
+  }
+
+  it('replays the log into an empty database only if there can be no snapshot', () => {
+    expect(decideEmptyStart(RESTART, false)).to.equal('prefer-snapshot');
+    expect(decideEmptyStart({ ...RESTART, files: 'unknown', offer: 'unknown' }, false)).to.equal(
+      'prefer-snapshot',
+    );
+    expect(decideEmptyStart({ ...RESTART, offer: 'offered' }, false)).to.equal('require-snapshot');
+    expect(decideEmptyStart({ ...RESTART, offer: 'unknown' }, false)).to.equal('require-snapshot');
+    expect(decideEmptyStart(RESTART, true)).to.equal('require-snapshot');
+  });
+
+  itWithMutants('reveals the mutants checkpoint_ignores_skips and empty_token_replays', () => {
+    expect(withMutant('checkpoint_ignores_skips', () => decideResume(INCLUDES_SKIP, CHECKPOINT))).to.equal(
+      'resume',
+    );
+    expect(withMutant('empty_token_replays', () => decideEmptyStart(RESTART, true))).to.equal(
+      'prefer-snapshot',
+    );
+  });
+});
+
+await loadMutantTests(import.meta.url);

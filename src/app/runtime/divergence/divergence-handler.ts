@@ -15,6 +15,8 @@ export interface DivergenceHandlerOptions {
   readonly version: () => string | undefined;
   /** Restarts the application. */
   readonly reload: () => void;
+  /** Called at each divergence, after which the application's state must not be used again. */
+  readonly onDiverged?: () => void;
   /** Called when the program is known to differ from the one that served the clients. */
   readonly onChanged: () => void;
   readonly log: Log;
@@ -110,6 +112,7 @@ export class DivergenceHandler {
     const { entry, answer } = difference;
     const what = `the application diverged at entry ${entry}: its response differs from the one that clients received`;
     const details = { entry, answer };
+    this.#options.onDiverged?.();
     this.reassess();
     switch (verdict) {
       case 'suspected':

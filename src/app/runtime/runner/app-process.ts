@@ -148,6 +148,7 @@ export interface AppProcessOptions {
   readonly source: AppSource;
   /** Chooses the snapshot to load, if the application supports snapshots. Called for each run. */
   readonly chooseState?: AppRunOptions['chooseState'];
+  readonly resume?: AppRunOptions['resume'];
   readonly beforeStart?: AppRunOptions['beforeStart'];
   /** Detects changes of the program files during startup. */
   readonly watch?: AppRunOptions['watch'];
@@ -370,6 +371,7 @@ export class AppProcess {
       openListener,
       source,
       chooseState,
+      resume: this.#options.resume,
       beforeStart,
       suspects: this.#suspects,
       watch,
@@ -418,7 +420,7 @@ export class AppProcess {
 
   #onStalled(wait: Wait, { total_ms }: WaitTimes): void {
     // `RegisteredApp` has reported these.
-    if (wait.step === 'entry' || wait.step === 'read') return;
+    if (wait.step === 'entry' || wait.step === 'read' || wait.step === 'commit') return;
     const outlook =
       wait.step === 'exit'
         ? 'it cannot be started again until it does. Check its disks and file systems'
@@ -506,9 +508,9 @@ export class AppProcess {
   }
 
   #countCrash({ step, entry, connected_ms }: AppRunEnd): void {
-    // A run that never connected, or ended in a save or a read, implicates no entry. A run with no outstanding
+    // A run that never connected, or ended in a save, a commit or a read, implicates no entry. A run with no outstanding
     // response has got past all of them.
-    if (connected_ms === undefined || step === 'save' || step === 'read') return;
+    if (connected_ms === undefined || step === 'save' || step === 'commit' || step === 'read') return;
     if (entry === undefined) {
       this.#resetCrashes();
       return;

@@ -31,7 +31,7 @@ import {
   type CommandOptions,
 } from '../../../process/app-command.js';
 import type { VersionWatch } from './version-watch.js';
-import { LogReaders } from '../../stream/app-readers.js';
+import { LogReaders, type LogReadersOptions } from '../../stream/app-readers.js';
 import type { Wait } from './step-watch.js';
 import { watchActivity } from '../../../process/activity.js';
 import type { ConnectedStep } from '../../stream/hang-watch.js';
@@ -84,6 +84,7 @@ const EXIT_CONTEXTS: Readonly<Record<ConnectedStep['step'], string>> = {
   entry: '',
   read: ' while serving a read',
   save: ' while saving a snapshot',
+  commit: ' while committing its database',
 };
 
 /** A private loopback listener for one process, implemented by `ClientListener`. */
@@ -168,6 +169,8 @@ export interface AppRunOptions {
   readonly source: AppSource;
   /** Chooses the snapshot to load, if any. Called when an application that supports them requests the log. */
   readonly chooseState?: ((first: Entry) => Promise<LoadFile | undefined>) | undefined;
+  /** Replaces `chooseState` for an application that presents a token. */
+  readonly resume?: LogReadersOptions['resume'];
   /** Awaited after the scan of the program's files. If it rejects, the process is not started. */
   readonly beforeStart?: (() => Promise<void>) | undefined;
   /** The entries that may have crashed the previous run. */
@@ -223,13 +226,14 @@ export class AppRun {
         options.callbacks.onProblem(problem);
       },
     };
-    const { chooseState } = options;
+    const { chooseState, resume } = options;
     this.#readers = new LogReaders({
       source: options.source,
       mayRegister: () => !this.#ending,
       callbacks,
       hang_ms: options.timing.hang_ms,
       state: chooseState && ((first) => this.#choose(() => chooseState(first))),
+      resume: resume && ((token, has_time) => this.#choose(() => resume(token, has_time))),
       // Wait for the version scan, because this may not be the active version.
       until: () => options.watch?.scanning ?? options.admit?.(),
       suspects: options.suspects,
@@ -422,7 +426,7 @@ export class AppRun {
     if (this.#gone !== undefined) void this.#close();
   }
 
-  async #choose(choose: () => Promise<LoadFile | undefined>): Promise<LoadFile | undefined> {
+  async #choose<Start>(choose: () => Promise<Start>): Promise<Start> {
     this.#is_choosing = true;
     try {
       return await choose();

@@ -53,6 +53,7 @@ const GOALS: Readonly<Record<Step, string>> = {
   entry: 'responded to entry',
   read: 'responded to a read',
   save: 'finished saving a snapshot',
+  commit: 'committed its database',
   exit: 'exited',
 };
 

@@ -13,6 +13,7 @@ const NODE_ENTRIES = [
   'attachments',
   'backup-verification',
   'backup.json',
+  'checkpoints',
   'exec',
   'failed',
   'identity.json',

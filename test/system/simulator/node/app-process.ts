@@ -22,6 +22,8 @@ import { mustHold, SimulationFailure } from '../report/failure.js';
 import type { Core, Process } from './process.js';
 import type { Records } from './records.js';
 import type { Database } from './database.js';
+import { TokenDatabase } from './token-database.js';
+import type { CheckpointState, Committer, Resumption } from '../../../../src/app/stream/committer.js';
 
 const RESTART_MS = 100;
 
@@ -43,9 +45,11 @@ export interface AppHost<State extends LoadFile = LoadFile> {
   /** The time that this entry takes in addition; Infinity if it never ends. */
   readonly durationOf?: (entry: Entry) => number;
   /** Set if it stores its state there. */
-  readonly database?: Database | undefined;
+  readonly database?: Database | TokenDatabase | undefined;
   /** Selects its initial state, given the entry that it requests. If absent, it cannot save or load. */
   readonly choose?: ((first: Entry) => Promise<State | undefined>) | undefined;
+  /** Replaces `choose` for a `TokenDatabase`. */
+  readonly resume?: ((token: string, has_time: boolean) => Promise<Resumption>) | undefined;
   /** Whether to retry `choose` after this error. */
   readonly mayChooseAgain: (error: unknown) => boolean;
   onAttached(first: Entry, reads: boolean, state: State | undefined): void;
@@ -80,6 +84,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
   #run = 0;
   /** The pending save and load requests. */
   #files = new AppFiles();
+  #committer: Committer | undefined;
   #queue: LogResponse[] = [];
   #working = false;
   /** Entries whose responses were sent out of order. */
@@ -121,9 +126,43 @@ export class AppProcess<State extends LoadFile = LoadFile> {
   #connect(run: number): void {
     if (this.host.choose === undefined) return this.#attach();
     this.process.world.stir();
-    this.host.choose(this.#own_first).then(
-      (state) => this.#deliver(run, () => this.#attach(state)),
-      (error: unknown) => this.#deliver(run, () => this.#refused(error)),
+    const onError = (error: unknown): void => this.#deliver(run, () => this.#refused(error));
+    const resuming = this.#tokens && this.host.resume?.(this.#tokens.token, this.wants_time);
+    if (resuming !== undefined) {
+      resuming.then((start) => this.#deliver(run, () => this.#resume(start)), onError);
+    } else {
+      this.host
+        .choose(this.#own_first)
+        .then((state) => this.#deliver(run, () => this.#attach(state, state)), onError);
+    }
+  }
+
+  get #tokens(): TokenDatabase | undefined {
+    return this.host.database instanceof TokenDatabase ? this.host.database : undefined;
+  }
+
+  #resume({ state, committer }: Resumption): void {
+    this.#committer = committer;
+    this.#attach(state);
+    if (state !== undefined && !('file' in state) && this.#stream !== undefined) {
+      this.#checkResumed(state);
+    }
+  }
+
+  /** The database must be at the checkpoint's entry, and the node must have the responses that it will not repeat. */
+  #checkResumed({ entry, time_ms }: CheckpointState): void {
+    const { world, machine } = this.process;
+    const { executed = [], is_corrupt = false } = this.#tokens ?? {};
+    world.counters.add('application resumed from a checkpoint');
+    mustHold(!is_corrupt, '7 applied', () => `node ${machine.index} resumes from a damaged database`);
+    this.#checkState(entry);
+    const lacks_time = this.wants_time && executed.length > 0 && time_ms === undefined;
+    mustHold(!lacks_time, '16 time', () => `node ${machine.index} resumes without the time`);
+    const forgotten = executed.find((at) => !this.core.state.clients.answers.cache.has(at));
+    mustHold(
+      forgotten === undefined,
+      'app',
+      () => `a resume has lost the response to entry ${forgotten ?? 0}`,
     );
   }
 
@@ -175,7 +214,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
   }
 
   /** Attaches to the log, starting after its loaded state. */
-  #attach(state?: State): void {
+  #attach(state?: Resumption['state'], chosen?: State): void {
     const { learner } = this.core.state;
     const { entry: first = this.#own_first } = state ?? {};
     this.#program = new Program(this.host.rules);
@@ -183,17 +222,24 @@ export class AppProcess<State extends LoadFile = LoadFile> {
       return this.#startLater('application start delayed: its entries are compacted');
     }
     this.#files = new AppFiles((busy) => this.host.onBusy(busy));
-    if (state !== undefined) this.#queue.push(this.#files.load(state));
+    if (state !== undefined && 'file' in state) this.#queue.push(this.#files.load(state));
     const source = this.wants_time ? this.core.time?.timekeeper : undefined;
     const time = source && new LogTime(source, state?.time_ms);
     this.#stream = new AppStream(first, this.host.source, MAX_UNANSWERED_ENTRIES, time, state?.open);
+    this.#committer?.attach(this.#stream);
     this.#reads = new AppReads(time);
     this.#replay_end = learner.committed;
-    const parts = { stream: this.#stream, reads: this.#reads, files: this.#files, isStuck: () => false };
+    const parts = {
+      stream: this.#stream,
+      reads: this.#reads,
+      files: this.#files,
+      committer: this.#committer,
+      isStuck: () => false,
+    };
     const hang_ms = this.core.state.config.request_timeout_ms;
     this.hang_watch = this.host.hangs && new HangWatch({ ...parts, ...this.host.hangs, hang_ms });
     const reads = this.process.world.plan.seed % CLUSTERS_WITH_IGNORANT_APP !== 0;
-    this.host.onAttached(first, reads, state);
+    this.host.onAttached(first, reads, chosen);
     this.feed();
   }
 
@@ -290,6 +336,8 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     this.#stream = undefined;
     this.hang_watch?.stop();
     this.hang_watch = undefined;
+    this.#committer?.end();
+    this.#committer = undefined;
     const unloaded = this.#files.end();
     if (unloaded !== undefined) this.host.onLoadFailed(unloaded);
     this.#files = new AppFiles();
@@ -315,7 +363,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     const { learner } = this.core.state;
     const { source } = this.host;
     if (stream.lacks_time) return;
-    while (!stream.full) {
+    while (!stream.full && !this.#awaitsCommit(stream)) {
       if (this.#files.isDue(stream.next)) {
         if (!stream.is_settled) break;
         const between = this.#files.due(stream.next, stream.open);
@@ -333,8 +381,37 @@ export class AppProcess<State extends LoadFile = LoadFile> {
       }
       if (message !== undefined) this.#queue.push(message);
     }
-    while (this.#reads.isReady(stream.next)) this.#queue.push(this.#reads.take(stream.next));
+    this.#sendReads(stream);
     this.#work();
+  }
+
+  #sendReads(stream: AppStream): void {
+    if (this.#committer?.holds_reads === true) return;
+    while (this.#reads.isReady(stream.next)) this.#queue.push(this.#reads.take(stream.next));
+  }
+
+  #awaitsCommit(stream: AppStream): boolean {
+    if (this.#committer === undefined) return false;
+    if (this.#files.busy === 'loading') return true;
+    const step = this.#committer.step(this.#files.isDue(stream.next));
+    // The step may have started to write a checkpoint.
+    this.process.world.stir();
+    if (typeof step === 'object') this.#queue.push(step);
+    return step !== 'continue';
+  }
+
+  #commit({ request, entry, commit = '' }: LogResponse): void {
+    this.#tokens?.commit(commit);
+    this.#checkState(entry);
+    const problem = this.#committer?.answered({
+      type: MessageType.AppResponse,
+      request,
+      entry,
+      value: '',
+      commit,
+    });
+    mustHold(problem === undefined, 'app', () => problem ?? '');
+    this.feed();
   }
 
   #work(): void {
@@ -367,8 +444,8 @@ export class AppProcess<State extends LoadFile = LoadFile> {
 
   /** Responds at once, unless this is a slow request. */
   #execute(sent: LogResponse): void {
-    const durationOf = ({ load, save, read, entry }: LogResponse): number =>
-      (load ?? save ?? read) === undefined ? (this.host.durationOf?.(entry) ?? 0) : 0;
+    const durationOf = ({ load, save, commit, read, entry }: LogResponse): number =>
+      (load ?? save ?? commit ?? read) === undefined ? (this.host.durationOf?.(entry) ?? 0) : 0;
     // An SDK buffers the responses to a batch of entries, so an endless one withholds those before it.
     const is_stuck = sent.load === undefined && this.#queue.some((next) => durationOf(next) === Infinity);
     const duration_ms = is_stuck ? Infinity : durationOf(sent);
@@ -390,6 +467,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     if (sent === undefined || stream === undefined) return;
     if (sent.save !== undefined || sent.load !== undefined) return this.#useFile(sent);
     this.hang_watch?.onProgress();
+    if (sent.commit !== undefined) return this.#commit(sent);
     if (sent.time_ms !== undefined) {
       this.process.world.checker.times.mustBe(sent.entry, sent.time_ms, sent.read === true);
     }
@@ -417,7 +495,11 @@ export class AppProcess<State extends LoadFile = LoadFile> {
 
   #apply(entry: Entry, value: string): string {
     const { database } = this.host;
-    return database?.execute(entry, value, this.#program.rules) ?? this.#program.apply(value);
+    if (database === undefined) return this.#program.apply(value);
+    const response = database.execute(entry, value, this.#program.rules);
+    // The alarms depend on it.
+    this.#program.state = database.state;
+    return response;
   }
 
   get #state(): string {
@@ -494,7 +576,10 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     };
     const using =
       save === undefined
-        ? machine.readFile(load ?? '').then((text) => void (loaded = text))
+        ? machine.readFile(load ?? '').then((text) => {
+            loaded = text;
+            if (run === this.#run) this.#tokens?.beginLoad(text);
+          })
         : this.#write(entry, save, fate === 'dies');
     world.stir();
     using.then(

@@ -28,6 +28,7 @@ export class AppRun implements ProgramRun {
   #attached_ms: number | undefined;
   #is_over = false;
   #is_choosing = false;
+  #is_damaged = false;
   #cause: string | undefined;
 
   constructor(
@@ -59,7 +60,7 @@ export class AppRun implements ProgramRun {
 
   #host(): AppHost {
     const { world, machine } = this.process;
-    const { source, callbacks, chooseState, watch } = this.options;
+    const { source, callbacks, chooseState, resume, watch } = this.options;
     const { slow } = world.plan.versions ?? {};
     const slow_ms = slow?.ms ?? (machine.app_version >= FIXED ? 0 : Infinity);
     const rules = rulesOf(world.plan, machine.app_version);
@@ -75,6 +76,7 @@ export class AppRun implements ProgramRun {
         world.plan.snapshots === undefined
           ? undefined
           : chooseState && ((first) => this.#choose(() => chooseState(first))),
+      resume: resume && ((token, has_time) => this.#choose(() => resume(token, has_time))),
       mayChooseAgain: () => true,
       onAttached: (first, reads) => {
         this.#attached_ms = world.schedule.now_ms;
@@ -131,12 +133,19 @@ export class AppRun implements ProgramRun {
     this.program?.exit();
   }
 
+  /** The program exits with code 117. */
+  exitDamaged(): void {
+    this.#is_damaged = true;
+    this.program?.exit();
+  }
+
   get pending_actions(): ProgramRun['pending_actions'] {
     return this.program?.pending_actions;
   }
 
   wake(): void {
-    this.program?.feed();
+    // A checkpoint calls this from a promise.
+    this.process.world.enter(() => this.program?.feed());
   }
 
   save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
@@ -166,7 +175,7 @@ export class AppRun implements ProgramRun {
     const end = {
       ...attributeExit('has exited', due?.step, due && { first: due.entry, end: due.entry }),
       ...(this.#cause !== undefined && { reason: this.#cause }),
-      is_damaged: false,
+      is_damaged: this.#is_damaged,
       connected_ms,
       was_copied,
     };

@@ -32,6 +32,7 @@ import type { Machine } from './process.js';
 import { openSnapshots } from './snapshots.js';
 import { openResponses } from './versioned-app.js';
 import { Database } from './database.js';
+import { TokenDatabase } from './token-database.js';
 import { filesAtStart } from '../../../../src/app/runtime/resume.js';
 
 /** Large enough for any value that simulated clients send. Generated plans use other sizes. */
@@ -74,7 +75,7 @@ export class Node implements Listener, Machine, CheckedNode {
   /** The version of the application's installed files. */
   app_version: number;
   knows_version: boolean;
-  readonly database: Database | undefined;
+  readonly database: Database | TokenDatabase | undefined;
   given_version: number | undefined;
   /** The next process crashes after this many file operations. */
   dies_after: number | undefined;
@@ -120,10 +121,11 @@ export class Node implements Listener, Machine, CheckedNode {
     this.#segment_bytes = world.plan.segment_bytes ?? DEFAULT_SEGMENT_BYTES;
     this.disk = new Disk(this.#random);
     this.diskFaults = new DiskFaults(world, this.#random);
-    const { initial, starts_unnamed, database_margin } = world.plan.versions ?? {};
+    const { initial, starts_unnamed, database_margin, tokens } = world.plan.versions ?? {};
     this.app_version = initial?.[index] ?? 0;
     this.knows_version = starts_unnamed !== true;
-    this.database = database_margin === undefined ? undefined : new Database(database_margin);
+    if (tokens !== undefined) this.database = new TokenDatabase(world, tokens);
+    else if (database_margin !== undefined) this.database = new Database(database_margin);
     this.timerSpeed = 1 + this.#random.between(-world.plan.skew, world.plan.skew);
   }
 

@@ -7,6 +7,7 @@ import type { TimeSource } from '../../../../src/app/stream/log-time.js';
 import type { Disk } from '../world/disk.js';
 import type { World } from '../world/world.js';
 import type { Database } from './database.js';
+import type { TokenDatabase } from './token-database.js';
 
 /** A machine as its process sees it. */
 export interface Machine {
@@ -31,7 +32,7 @@ export interface Machine {
   /** Whether its node can determine that version. */
   readonly knows_version: boolean;
   /** Set if the application stores its state there. */
-  readonly database: Database | undefined;
+  readonly database: Database | TokenDatabase | undefined;
   /** Whether one of its snapshots was corrupted. */
   readonly snapshot_damaged: boolean;
   /** File access for the application. */

@@ -31,6 +31,8 @@ import { AppComponents, type AppEnvironment, type RecoveredApp } from '../../../
 import type { Versions } from '../../../../src/app/upgrade/versions.js';
 import type { Time } from '../../../../src/common/time.js';
 import { textOf } from '../../../../src/core/types/value.js';
+import { CheckpointStore } from '../../../../src/app/runtime/checkpoint-store.js';
+import { TokenDatabase } from './token-database.js';
 import { simulatedQueries } from './queries.js';
 
 /** The interval of a real node's monitor. */
@@ -44,6 +46,7 @@ export interface StoredResponses {
   readonly record: ResponseDigests;
   readonly note: ApplicationMetadata;
   readonly unanswered_index: UnansweredIndex;
+  readonly storage: Storage;
 }
 
 /** Reads the metadata before the journal, like a real node. */
@@ -52,7 +55,7 @@ export async function openResponses(storage: Storage, state: AgentState, log: Lo
   const unanswered_index = new UnansweredIndex(state, note.silent_from, note.voters);
   // `silent_from` is valid only while the node is down.
   await note.keep({ silent_from: undefined, voters: undefined });
-  return { record: await ResponseDigests.open(storage, DIRECTORY, log), note, unanswered_index };
+  return { record: await ResponseDigests.open(storage, DIRECTORY, log), note, unanswered_index, storage };
 }
 
 interface VersionedAppDeps {
@@ -102,8 +105,10 @@ export class VersionedApp implements NodeApp, ChangingApp {
       states: snapshots.states,
       sent_responses: stored.record,
       note: stored.note,
+      checkpoints: machine.database instanceof TokenDatabase ? this.#newCheckpoints() : undefined,
       log,
       after,
+      now_ms,
       command: 'simulated',
       version: given === undefined ? undefined : versionName(given),
       files: { find: () => this.#findVersion() },
@@ -118,6 +123,16 @@ export class VersionedApp implements NodeApp, ChangingApp {
     });
   }
 
+  #newCheckpoints(): CheckpointStore {
+    const { stored, randomHex, log } = this.deps;
+    return new CheckpointStore({
+      storage: stored.storage,
+      directory: DIRECTORY,
+      randomHex: (bytes) => (randomHex() + randomHex()).padStart(2 * bytes, '0'),
+      log,
+    });
+  }
+
   #findVersion(): Promise<{ readonly version: string }> {
     const { knows_version, app_version } = this.process.machine;
     return knows_version
@@ -127,6 +142,8 @@ export class VersionedApp implements NodeApp, ChangingApp {
 
   /** Whether the program's responses and state must match the log. */
   get #counts(): boolean {
+    const { database } = this.process.machine;
+    if (database instanceof TokenDatabase && database.is_corrupt) return false;
     // A node accepts any version until it has applied the entry that names one.
     const is_named = this.process.world.checker.model.responses.version !== undefined;
     if (is_named && this.deps.core.state.learner.active_version === undefined) return false;
@@ -228,6 +245,20 @@ export class VersionedApp implements NodeApp, ChangingApp {
   begin(): void {
     this.components.start();
     this.#sampleBacklog();
+    this.#planCorruption();
+  }
+
+  #planCorruption(): void {
+    const { world, machine } = this.process;
+    const { database } = machine;
+    const { node, at_ms = 0, is_noticed = false } = world.plan.versions?.tokens?.corruption ?? {};
+    const delay_ms = at_ms - world.schedule.now_ms;
+    if (node !== machine.index || delay_ms < 0 || !(database instanceof TokenDatabase)) return;
+    this.deps.time.after(delay_ms, () => {
+      world.counters.add('fault: database corrupted');
+      database.corrupt();
+      if (is_noticed) this.#run?.exitDamaged();
+    });
   }
 
   #sampleBacklog(): void {

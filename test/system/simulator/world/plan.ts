@@ -242,8 +242,21 @@ export interface VersionsPlan {
   readonly starts_unnamed?: boolean;
   /** If set, the state is in a `Database`, and the application resumes this many entries before its last. */
   readonly database_margin?: number;
+  /** If set, the state is in a `TokenDatabase` instead. */
+  readonly tokens?: TokenPlan;
   /** The requests at these entries take `ms` on every machine. Without `ms`, they never end, unless FIXED. */
   readonly slow?: { readonly entries: readonly number[]; readonly ms?: number };
+}
+
+/** The faults of a database that the application commits on request. All default to none. */
+export interface TokenPlan {
+  /** Probability that the application commits by itself after a write. */
+  readonly own_commits?: number;
+  /** Probabilities that a process finds an earlier commit, or the database of another cluster. */
+  readonly lost_commits?: number;
+  readonly replacements?: number;
+  /** The database of one node is damaged. If `is_noticed`, the application exits with code 117. */
+  readonly corruption?: { readonly node: number; readonly at_ms: number; readonly is_noticed: boolean };
 }
 
 /** The application requests the time while wall clocks jump. */
