@@ -11,6 +11,7 @@ import (
 	"os"
 	"runtime/debug"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -35,8 +36,10 @@ type App struct {
 	Read Handler
 	// Save writes the complete state to the given snapshot file, and Load restores it from there before any
 	// value is handled. Without them, the log is never compacted and is replayed in full at every start.
+	// Save may return the result of [InBackground].
 	Save, Load func(path string) error
-	// First is the first entry to receive, for an application that persists its own state.
+	// First is the first entry to receive, for an application that commits its own database. Prefer
+	// [RunWithDatabase].
 	First uint64
 	// Credentials is the path of a client file with the role app, needed to connect to the client port of a
 	// node with a cluster key. Default: the environment variable PAXOSD_CLIENT.
@@ -79,6 +82,16 @@ func (e AppError) Error() string { return string(e) }
 func Refuse(format string, arguments ...any) error {
 	return AppError(fmt.Sprintf(format, arguments...))
 }
+
+// InBackground is returned by a Save that has only captured the state. The function write then writes the file
+// in another goroutine while later values are handled, and must not see their changes.
+func InBackground(write func() error) error {
+	return backgroundSave(write)
+}
+
+type backgroundSave func() error
+
+func (backgroundSave) Error() string { return "the result of InBackground must be returned by Save" }
 
 // AppAddress reads the node's address from -paxos_addr=A -paxos_port=P (one or two dashes, = or a space), or
 // else from the environment variables PAXOS_ADDR and PAXOS_PORT.
@@ -138,19 +151,21 @@ func run(serve func(node string) error) {
 // connection closes or the context is done. It returns an error if the node is unreachable or the handler
 // fails.
 func ServeApp(ctx context.Context, node string, app App) error {
-	return app.timed().connect(ctx, node, app.First)
+	return app.timed().connect(ctx, node, app.First, nil)
 }
 
 // ServeTimedApp is [ServeApp] for a [TimedApp].
 func ServeTimedApp(ctx context.Context, node string, app TimedApp) error {
 	if app.Later == nil {
-		return errors.New("a TimedApp needs a Later handler; add one or use App")
+		return errLacksLater
 	}
-	return app.connect(ctx, node, 0)
+	return app.connect(ctx, node, 0, nil)
 }
 
-// connect serves the log from the given entry.
-func (app TimedApp) connect(ctx context.Context, node string, entry uint64) error {
+var errLacksLater = errors.New("a TimedApp needs a Later handler; add one or use App")
+
+// connect serves the log from the given entry. The transaction is nil without a [Database].
+func (app TimedApp) connect(ctx context.Context, node string, entry uint64, tx *transaction) error {
 	if (app.Save == nil) != (app.Load == nil) {
 		return errors.New("Save and Load must be provided together")
 	}
@@ -166,6 +181,13 @@ func (app TimedApp) connect(ctx context.Context, node string, entry uint64) erro
 	first := message{Type: typeClientApp, Entry: entry, Reads: app.Read != nil, Saves: app.Save != nil}
 	if app.Later != nil {
 		first.Later = jsonTrue
+	}
+	if tx != nil {
+		token, err := tx.resume()
+		if err != nil {
+			return err
+		}
+		first.Resume = literal(token)
 	}
 	hello := append(message{Type: typeClientConnectRequest}.line(), first.line()...)
 	if own != nil {
@@ -187,13 +209,31 @@ func (app TimedApp) connect(ctx context.Context, node string, entry uint64) erro
 		}
 		raw.Close()
 	}()
-	answers := bufio.NewWriterSize(socket, 64<<10)
+	answers := &responseWriter{buffer: bufio.NewWriterSize(socket, 64<<10)}
 	answers.Write(hello)
-	if err := app.serve(bufio.NewReaderSize(socket, 64<<10), answers); err != nil {
+	if err := app.serve(bufio.NewReaderSize(socket, 64<<10), answers, tx); err != nil {
 		flushAndClose(socket, answers)
 		return err
 	}
 	return ctx.Err()
+}
+
+// responseWriter buffers whole lines. A background save uses it from another goroutine.
+type responseWriter struct {
+	lock   sync.Mutex
+	buffer *bufio.Writer
+}
+
+func (w *responseWriter) Write(lines []byte) {
+	w.lock.Lock()
+	defer w.lock.Unlock()
+	w.buffer.Write(lines) // Flush reports an error
+}
+
+func (w *responseWriter) Flush() error {
+	w.lock.Lock()
+	defer w.lock.Unlock()
+	return w.buffer.Flush()
 }
 
 // Time limit for flushing the last responses of a failing application.
@@ -201,7 +241,7 @@ const finalFlushTimeout = time.Second
 
 // flushAndClose delivers the responses that preceded a failure. It drains the input, because closing a socket
 // with unread data resets the connection and can discard them.
-func flushAndClose(socket net.Conn, answers *bufio.Writer) {
+func flushAndClose(socket net.Conn, answers *responseWriter) {
 	socket.SetDeadline(time.Now().Add(finalFlushTimeout))
 	if half, ok := socket.(interface{ CloseWrite() error }); ok && answers.Flush() == nil && half.CloseWrite() == nil {
 		io.Copy(io.Discard, socket)
@@ -211,7 +251,7 @@ func flushAndClose(socket net.Conn, answers *bufio.Writer) {
 // Maximum batching delay, so that a slow handler does not hold back earlier responses.
 const maxBatchDelay = 10 * time.Millisecond
 
-func (app TimedApp) serve(node *bufio.Reader, answers *bufio.Writer) error {
+func (app TimedApp) serve(node *bufio.Reader, answers *responseWriter, tx *transaction) error {
 	for began := time.Now(); ; {
 		// The responses to values that arrived together are sent in one write.
 		leave := !hasLine(node) || time.Since(began) > maxBatchDelay
@@ -236,7 +276,7 @@ func (app TimedApp) serve(node *bufio.Reader, answers *bufio.Writer) error {
 			if m.Save != "" && answers.Flush() != nil {
 				return nil
 			}
-			if err := app.take(m, answers); err != nil {
+			if err := app.take(m, answers, tx); err != nil {
 				return err
 			}
 		}
@@ -251,24 +291,36 @@ func hasLine(reader *bufio.Reader) bool {
 
 const readFailed = "the read handler failed"
 
-func (app TimedApp) take(m *message, answers io.Writer) error {
+func (app TimedApp) take(m *message, answers *responseWriter, tx *transaction) (err error) {
 	if m.Type == typeError {
 		fmt.Fprintln(os.Stderr, "error from the node:", string(m.Error))
 	}
 	if m.Type != typeLogResponse {
 		return nil
 	}
-	answer := message{Type: typeAppResponse, Entry: m.Entry, Save: m.Save, Load: m.Load, Read: m.Read}
-	if m.Save != "" || m.Load != "" {
-		if err := app.saveOrLoad(string(m.Save), string(m.Load)); err != nil {
-			fmt.Fprintf(os.Stderr, "cannot save or load the snapshot at entry %d: %s\n", m.Entry, err)
-			answer.Value = literal(err.Error())
+	handle := func(m *message) (*message, error) {
+		if m.Save != "" || m.Load != "" {
+			return app.saveOrLoad(m, answers), nil
 		}
-		answers.Write(answer.line())
-		return nil
+		return app.apply(m)
 	}
+	var answer *message
+	if tx == nil {
+		answer, err = handle(m)
+	} else {
+		answer, err = tx.serve(m, handle)
+	}
+	if err == nil && answer != nil {
+		answers.Write(answer.line())
+	}
+	return err
+}
+
+// apply handles a write or a read, and returns the response if one is due.
+func (app TimedApp) apply(m *message) (*message, error) {
+	answer := message{Type: typeAppResponse, Entry: m.Entry, Read: m.Read}
 	if app.Later != nil && m.TimeMs == 0 {
-		return errors.New("the Later handler needs timestamps, which this older node does not send; upgrade the node")
+		return nil, errors.New("the Later handler needs timestamps, which this older node does not send; upgrade the node")
 	}
 	if !m.Read {
 		noteValue(string(m.Value))
@@ -291,16 +343,16 @@ func (app TimedApp) take(m *message, answers io.Writer) error {
 		fmt.Fprintf(os.Stderr, "%s: %s\n", readFailed, err)
 		value = "error: " + readFailed
 	} else if err != nil {
-		return fmt.Errorf("the handler failed at entry %d: %w", m.Entry, err)
+		return nil, fmt.Errorf("the handler failed at entry %d: %w", m.Entry, err)
 	} else {
 		request.actions.fields(&answer)
 	}
-	if !m.Request.Noset {
-		answer.Request = &asked{ID: m.Request.ID, No: m.Request.No}
-		answer.Value = literal(value)
-		answers.Write(answer.line())
+	if m.Request.Noset {
+		return nil, nil
 	}
-	return nil
+	answer.Request = &asked{ID: m.Request.ID, No: m.Request.No}
+	answer.Value = literal(value)
+	return &answer, nil
 }
 
 // handlerOf returns the handler for a message.
@@ -314,25 +366,51 @@ func (app TimedApp) handlerOf(m *message) TimedHandler {
 	return app.Handle
 }
 
-// saveOrLoad saves or loads a snapshot. A panic becomes an error, and the node retries later.
-func (app TimedApp) saveOrLoad(save, load string) (err error) {
+// saveOrLoad saves or loads a snapshot and returns the response. That of a background save is sent later.
+func (app TimedApp) saveOrLoad(m *message, answers *responseWriter) *message {
+	err := recovering(func() error {
+		if app.Save == nil {
+			return errors.New("the application has no save and load handlers")
+		}
+		if m.Save != "" {
+			return app.Save(string(m.Save))
+		}
+		noteSnapshot(string(m.Load))
+		return app.Load(string(m.Load))
+	})
+	var write backgroundSave
+	if m.Save == "" || !errors.As(err, &write) {
+		return fileResponse(m, err)
+	}
+	go func() {
+		answers.Write(fileResponse(m, recovering(write)).line())
+		answers.Flush()
+	}()
+	return nil
+}
+
+// fileResponse reports the result of a save or a load.
+func fileResponse(m *message, err error) *message {
+	answer := message{Type: typeAppResponse, Entry: m.Entry, Save: m.Save, Load: m.Load}
+	if err == nil && m.Save != "" {
+		err = checkSnapshot(string(m.Save))
+	}
+	if err != nil {
+		fmt.Fprintf(os.Stderr, "cannot save or load the snapshot at entry %d: %s\n", m.Entry, err)
+		answer.Value = literal(err.Error())
+	}
+	return &answer
+}
+
+// recovering converts a panic in a save or a load to an error, after which the node retries.
+func recovering(step func() error) (err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			os.Stderr.Write(debug.Stack())
 			err = fmt.Errorf("panic: %v", reason)
 		}
 	}()
-	if app.Save == nil {
-		return errors.New("the application has no save and load handlers")
-	}
-	if save == "" {
-		noteSnapshot(load)
-		return app.Load(load)
-	}
-	if err := app.Save(save); err != nil {
-		return err
-	}
-	return checkSnapshot(save)
+	return step()
 }
 
 // attempt converts a panic to an error, so that earlier responses are still sent.

@@ -73,6 +73,8 @@ type message struct {
 	Saves         bool    `json:"saves,omitempty"`
 	Save          literal `json:"save,omitempty"`
 	Load          literal `json:"load,omitempty"`
+	Resume        literal `json:"resume,omitempty"`
+	Commit        string  `json:"commit,omitempty"`
 	Error         literal `json:"error,omitempty"`
 	LeaderAddress string  `json:"leaderaddress,omitempty"`
 	LeaderPort    string  `json:"leaderport,omitempty"`

@@ -1,7 +1,6 @@
 package paxosd
 
 import (
-	"bytes"
 	"errors"
 	"strings"
 	"testing"
@@ -16,12 +15,12 @@ func TestFailingReadHandlerFailsOnlyThatRead(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var responses bytes.Buffer
-		if err := (App{Read: read}).timed().take(messages[0], &responses); err != nil {
+		response, err := (App{Read: read}).timed().apply(messages[0])
+		if err != nil {
 			t.Fatal(err)
 		}
-		if !strings.Contains(responses.String(), `"value":"error: the read handler failed"`) {
-			t.Errorf("unexpected response: %s", responses.String())
+		if !strings.Contains(string(response.line()), `"value":"error: the read handler failed"`) {
+			t.Errorf("unexpected response: %s", response.line())
 		}
 	}
 }

@@ -37,17 +37,18 @@ func TestNothingIsAskedForInVain(t *testing.T) {
 		},
 		Later: func(string, TimedRequest) error { return nil },
 	}
-	var answers strings.Builder
-	if err := app.take(&message{Type: typeLogResponse, Request: &asked{}, TimeMs: 1}, &answers); err != nil {
+	if _, err := app.apply(&message{Type: typeLogResponse, Request: &asked{}, TimeMs: 1}); err != nil {
 		t.Fatal(err)
 	}
 	late := func(value string, _ TimedRequest) (string, error) { kept.Later(value, time.Time{}); return "", nil }
 	if _, err := attempt(late, "", kept); err == nil || !strings.Contains(err.Error(), "afterwards") {
 		t.Error("after the answer:", err)
 	}
-	answers.Reset()
-	err := app.take(&message{Type: typeLogResponse, Request: &asked{}, TimeMs: 1, Read: true}, &answers)
-	if got := answers.String(); err != nil || !strings.Contains(got, "read handler failed") || strings.Contains(got, "later") {
-		t.Error("in a read:", err, got)
+	answer, err := app.apply(&message{Type: typeLogResponse, Request: &asked{}, TimeMs: 1, Read: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := string(answer.line()); !strings.Contains(got, "read handler failed") || strings.Contains(got, "later") {
+		t.Error("in a read:", got)
 	}
 }

@@ -51,17 +51,12 @@ func TestASnapshotThatLosesALoneSurrogateFails(t *testing.T) {
 				return os.WriteFile(path, encoded, 0o600)
 			},
 		}.timed()
-		var answers strings.Builder
-		for _, m := range []*message{
-			{Type: typeLogResponse, Request: &asked{}, Value: literal(one.value)},
-			{Type: typeLogResponse, Save: literal(filepath.Join(t.TempDir(), "state"))},
-		} {
-			if err := app.take(m, &answers); err != nil {
-				t.Fatal(err)
-			}
+		if _, err := app.apply(&message{Request: &asked{}, Value: literal(one.value)}); err != nil {
+			t.Fatal(err)
 		}
-		if strings.Contains(answers.String(), "encoding/gob") == one.isValid {
-			t.Error(one.name, "responses:", answers.String())
+		answer := app.saveOrLoad(&message{Save: literal(filepath.Join(t.TempDir(), "state"))}, nil)
+		if strings.Contains(string(answer.Value), "encoding/gob") == one.isValid {
+			t.Error(one.name, "response:", answer.Value)
 		}
 	}
 }

@@ -37,7 +37,7 @@ def _find_package() -> None:
 
 _find_package()
 
-from _paxosd.app import AppHandler, read_app_address, run_app, serve_app  # noqa: E402
+from _paxosd.app import AppHandler, Database, read_app_address, run_app, serve_app  # noqa: E402
 from _paxosd.async_client import AsyncClient  # noqa: E402
 from _paxosd.client import Client  # noqa: E402
 from _paxosd.core import ASK_AGAIN, GO_ELSEWHERE, NUMBER_WINDOW  # noqa: E402
@@ -102,6 +102,7 @@ __all__ = [
     "CLIENT_REQUEST",
     "CLIENT_RESPONSE",
     "Client",
+    "Database",
     "DefiniteError",
     "ERROR",
     "ERROR_CODES",

@@ -3,6 +3,7 @@ import type { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
 import { openSocket } from './access.js';
 import { credentialsFrom } from './credentials.js';
+import { Transaction, type AppDatabase } from './database.js';
 import { parseErrorText } from './errors.js';
 import { exit, surviveOutput } from './output.js';
 import {
@@ -38,7 +39,9 @@ export interface AppOptions {
    * Saves and loads snapshots. Without it, the log is never compacted and is replayed in full at every start.
    */
   readonly state?: AppState;
-  /** The first entry to receive, for an application that persists its own state. */
+  /** Lets the application resume from its own database after a restart. Requires `state`. */
+  readonly database?: AppDatabase;
+  /** The first entry to receive, for an application that commits its own database. Prefer `database`. */
   readonly first?: number;
   /**
    * The path of a client file with the role `app`, needed to connect to the client port of a node with a
@@ -119,18 +122,27 @@ export async function serveApp(
   return serve(node, { ...options, handle });
 }
 
-async function serve(node: ServerAddress, application: Application): Promise<void> {
-  if (application.later !== undefined && (application.first ?? 0) !== 0) {
+function checkOptions({ first = 0, later, state, database }: Application): void {
+  if (later !== undefined && first !== 0) {
     throw new TypeError(
       '`first` cannot be combined with `later`, which starts from the first entry or a snapshot; remove `first`',
     );
   }
+  if (database !== undefined && (state === undefined || first !== 0)) {
+    throw new TypeError('`database` requires `state`, and cannot be combined with `first`');
+  }
+}
+
+async function serve(node: ServerAddress, application: Application): Promise<void> {
+  checkOptions(application);
+  const transaction = application.database && new Transaction(application.database);
+  const resume = transaction === undefined ? '' : await transaction.resume();
   const credentials = credentialsFrom(application.credentials);
   const { socket, token } = openSocket(node, { credentials });
   const link: { connected?: true; trouble?: string } = {};
   socket.on(credentials === undefined ? 'connect' : 'secureConnect', () => (link.connected = true));
   socket.on('error', (error) => (link.trouble = credentials?.explain(error) ?? error.message));
-  socket.write(hello(application, token));
+  socket.write(hello(application, resume, token));
   const waiting = new WaitingLines(socket);
   const answers = new ResponseBatch(socket);
   try {
@@ -144,11 +156,8 @@ async function serve(node: ServerAddress, application: Application): Promise<voi
       if (line === undefined) break;
       for (const message of readLine(line, socket.destroyed)) {
         // A save can take minutes, and the earlier responses must not wait for it.
-        if (message.save !== '') await answers.flush();
-        const isAboutState = message.save !== '' || message.load !== '';
-        const applied = isAboutState
-          ? saveOrLoad(message, application.state, answers)
-          : apply(message, application);
+        if (message.save !== '' || message.commit !== '') await answers.flush();
+        const applied = take(message, application, transaction, answers);
         if (typeof applied === 'object') answers.flushSoon(); // earlier responses need not wait
         const full = answers.add(typeof applied === 'object' ? await applied : applied);
         if (full !== undefined) await full;
@@ -173,13 +182,18 @@ type Application = AnyOptions & { readonly handle: TimedHandler };
 /**
  * Encodes the handshake. With a token it opens no session: none is needed, and the role `app` permits none.
  */
-function hello({ first = 0, read, state, later }: Application, token: string | undefined): string {
+function hello(
+  { first = 0, read, state, later }: Application,
+  resume: string,
+  token: string | undefined,
+): string {
   const app = {
     type: MessageType.ClientApp,
     entry: first,
     reads: read !== undefined,
     saves: state !== undefined,
     later: later !== undefined,
+    resume,
   };
   if (token !== undefined) return encodeLine({ ...app, token });
   return encodeLine({ type: MessageType.ClientConnectRequest }) + encodeLine(app);
@@ -341,6 +355,21 @@ function drained(socket: Socket): Promise<void> {
     };
     socket.on('drain', done).on('close', done);
   });
+}
+
+/** Handles any message. The result is that of `apply`. */
+function take(
+  message: Received,
+  application: Application,
+  transaction: Transaction | undefined,
+  answers: ResponseBatch,
+): ReturnType<typeof apply> {
+  if (message.save !== '') transaction?.requireCommits();
+  if (message.save !== '' || message.load !== '') return saveOrLoad(message, application.state, answers);
+  if (transaction === undefined || message.type !== MessageType.LogResponse) {
+    return apply(message, application);
+  }
+  return transaction.serve(message, () => apply(message, application));
 }
 
 /**

@@ -37,6 +37,7 @@ export {
   type TimedHandler,
   type TimedOptions,
 } from './app.js';
+export type { AppDatabase } from './database.js';
 export type { AppRequest, TimedRequest } from './requests.js';
 export {
   formatServer,

@@ -65,6 +65,8 @@ export interface Received {
   /** In a LogResponse without an entry: the path of the snapshot to save or load. */
   readonly save: string;
   readonly load: string;
+  /** In a LogResponse without an entry: the token to commit. */
+  readonly commit: string;
   readonly error: string;
   readonly leaderaddress: string;
   readonly leaderport: string;
@@ -148,6 +150,7 @@ export function decodeLogResponse(line: string): Received | undefined {
     watch: false,
     save: '',
     load: '',
+    commit: '',
     error: '',
     leaderaddress: '',
     leaderport: '',
@@ -223,6 +226,7 @@ function flatten(parsed: unknown): Received {
     watch: own(parsed, 'watch') === true,
     save: text(parsed, 'save'),
     load: text(parsed, 'load'),
+    commit: text(parsed, 'commit'),
     error: text(parsed, 'error'),
     leaderaddress: text(parsed, 'leaderaddress'),
     leaderport: text(parsed, 'leaderport'),

@@ -5,10 +5,11 @@ import os
 import socket
 import ssl
 import sys
+import threading
 import time
 import traceback
 from contextlib import suppress
-from typing import Any, Callable, NamedTuple, NoReturn, Optional, Sequence
+from typing import Any, Callable, Dict, NamedTuple, NoReturn, Optional, Sequence
 
 from .credentials import Credentials, find_credentials
 from .errors import AppError, ProtocolError
@@ -36,9 +37,74 @@ _FINAL_FLUSH_TIMEOUT_S = 1.0
 
 _READ_FAILED = "the read handler failed"
 
+# The token that stands for an empty database (spec.md, "Checkpoints").
+_EMPTY_DATABASE = "new"
+
+_ROLLED_BACK = (
+    "the database was rolled back at entry %d, which also undid earlier requests; "
+    "use a savepoint to undo a single request"
+)
+
+_NO_COMMITS = "`database` needs a node that requests commits, which this one does not; upgrade it, and start this program with --app"
+
 AppHandler = Callable[[str, AppRequest], str]
 LaterHandler = Callable[[str, AppRequest], Any]
 StateFile = Callable[[str], Any]
+
+
+class Database:
+    """The application's own database, which the node commits. Handlers change it in an open transaction,
+    and neither commit nor roll back.
+
+    token: returns the stored token, or "" if the database is empty.
+
+    store: replaces the stored token in the transaction, and begins one if none is open. It is called
+    before every change.
+
+    commit: commits the transaction.
+    """
+
+    def __init__(self, *, token: Callable[[], str], store: Callable[[str], Any], commit: Callable[[], Any]) -> None:
+        self.token = token
+        self.store = store
+        self.commit = commit
+
+
+class _Transaction:
+    """Stores the tokens of a `Database`, and detects a rollback by the loss of the last one."""
+
+    def __init__(self, database: Database) -> None:
+        self._database = database
+        self._stored: Optional[str] = None  # None until the node has requested a commit
+
+    def serve(self, message: Received, apply: Callable[[], bytes]) -> bytes:
+        """Handles a commit, a write or a read, and returns the response."""
+        if message.commit:
+            if self._stored is not None:
+                self._check(message.entry)
+            self._store(message.commit)
+            self._database.commit()
+            return encode_line({"type": APP_RESPONSE, "entry": message.entry, "commit": message.commit})
+        self.require_commits()
+        if not message.read:
+            # If the handler commits, the node does not recognize this token.
+            self._store("open %d" % message.entry)
+        response = apply()
+        self._check(message.entry)
+        return response
+
+    def require_commits(self) -> None:
+        """Fails if the node has ignored the token. It takes the database for empty, and would replay the log."""
+        if self._stored is None:
+            raise ProtocolError(_NO_COMMITS)
+
+    def _store(self, token: str) -> None:
+        self._database.store(token)
+        self._stored = token
+
+    def _check(self, entry: int) -> None:
+        if self._database.token() != self._stored:
+            raise RuntimeError(_ROLLED_BACK % entry)
 
 
 def read_app_address(argv: Sequence[str], env: Any) -> Server:
@@ -66,6 +132,26 @@ class _Handlers(NamedTuple):
     save: Optional[StateFile]
     load: Optional[StateFile]
     later: Optional[LaterHandler]
+    transaction: Optional[_Transaction]
+
+
+class _Responses:
+    """Collects responses, so that those to one input chunk are sent in one write."""
+
+    def __init__(self, connection: socket.socket) -> None:
+        self._connection = connection
+        self._lock = threading.Lock()
+        self.batch = bytearray()
+
+    def flush(self) -> None:
+        if self.batch:
+            self.send(bytes(self.batch))
+            self.batch.clear()
+
+    def send(self, lines: bytes) -> None:
+        """Sends at once. Unlike the other members, this may be called from any thread."""
+        with self._lock:
+            self._connection.sendall(lines)
 
 
 def serve_app(
@@ -77,6 +163,7 @@ def serve_app(
     first: int = 0,
     credentials: Optional[str] = None,
     later: Optional[LaterHandler] = None,
+    database: Optional[Database] = None,
 ) -> None:
     """Connects to the node as its application and handles every value of the log in order until the
     connection closes. Raises OSError if the node is unreachable, and fails if the handler raises.
@@ -87,9 +174,10 @@ def serve_app(
 
     save, load: write the complete state to the given snapshot file, and restore it from there before
     any value is handled. Without them, the log is never compacted and is replayed in full at every
-    start.
+    start. `save` may instead capture the state and return a function that writes the file. That runs in
+    another thread while later values are handled, and must not see their changes.
 
-    first: the first entry to receive, for an application that persists its own state.
+    first: the first entry to receive, for an application that commits its own database. Prefer `database`.
 
     credentials: the path of a client file with the role `app`, needed to connect to the client port of
     a node with a cluster key. Default: the environment variable PAXOSD_CLIENT. "" means no credentials.
@@ -97,13 +185,19 @@ def serve_app(
 
     later: handles an expired alarm (`request.later`) or the result of a call (`request.call`). The
     return value is ignored. With this handler, each request has a `time_ms`.
+
+    database: lets the application resume from its own database after a restart. Requires `save` and `load`.
     """
     if (save is None) != (load is None):
         raise TypeError("save and load must be provided together")
     if later is not None and first:
         raise TypeError("`first` cannot be combined with `later`, which starts from the first entry or a snapshot; remove `first`")
+    if database is not None and (save is None or first):
+        raise TypeError("`database` requires `save` and `load`, and cannot be combined with `first`")
     able = {"reads": read is not None, "saves": save is not None, "later": later is not None}
-    app = {"type": CLIENT_APP, "entry": first, **able}
+    app: Dict[str, Any] = {"type": CLIENT_APP, "entry": first, **able}
+    if database is not None:
+        app["resume"] = database.token() or _EMPTY_DATABASE
     own = find_credentials(credentials)
     if own is None:
         hello = encode_line({"type": CLIENT_CONNECT_REQUEST}) + encode_line(app)
@@ -113,7 +207,7 @@ def serve_app(
     with _connect(node, own) as connection:
         try:
             connection.sendall(hello)
-            _serve_lines(connection, _Handlers(handle, read, save, load, later))
+            _serve_lines(connection, _Handlers(handle, read, save, load, later, _Transaction(database) if database else None))
         except (ConnectionError, ssl.SSLError):
             return
         except (Exception, SystemExit):
@@ -151,6 +245,7 @@ def _connect(node: Server, credentials: Optional[Credentials]) -> socket.socket:
 
 def _serve_lines(connection: socket.socket, handlers: _Handlers) -> None:
     rest = b""
+    responses = _Responses(connection)
     while True:
         chunk = connection.recv(65_536)
         if not chunk:
@@ -158,46 +253,73 @@ def _serve_lines(connection: socket.socket, handlers: _Handlers) -> None:
         *lines, rest = (rest + chunk).split(b"\n") if b"\n" in chunk else [rest + chunk]
         if len(rest) > MAX_LINE_BYTES:
             raise ProtocolError("the node sent a line longer than %d bytes" % MAX_LINE_BYTES)
-        # The responses to one input chunk are sent in one write, even if a later value fails.
-        answers = bytearray()
         left = time.monotonic()
         try:
             for line in lines:
                 for message in decode_line(line):
                     # A save can take minutes, and the earlier responses must not wait for it.
-                    if message.save:
-                        connection.sendall(answers)
-                        answers.clear()
-                    answers += _serve(message, handlers)
-                if answers and time.monotonic() - left > _MAX_BATCH_DELAY_S:
-                    connection.sendall(answers)
-                    answers.clear()
+                    if message.save or message.commit:
+                        responses.flush()
+                    responses.batch += _serve(message, handlers, responses)
+                if responses.batch and time.monotonic() - left > _MAX_BATCH_DELAY_S:
+                    responses.flush()
                     left = time.monotonic()
         finally:
-            if answers:
-                connection.sendall(answers)
+            # Also if a later value has failed.
+            responses.flush()
 
 
-def _serve(message: Received, handlers: _Handlers) -> bytes:
+def _serve(message: Received, handlers: _Handlers, responses: _Responses) -> bytes:
     if message.save or message.load:
-        return _save_or_load(message, handlers)
+        return _save_or_load(message, handlers, responses)
     if message.type == ERROR:
         print("error from the node: %s" % message.error, file=sys.stderr, flush=True)
-    return _apply(message, handlers) if message.type == LOG_RESPONSE else b""
+    if message.type != LOG_RESPONSE:
+        return b""
+    if handlers.transaction is None:
+        return _apply(message, handlers)
+    try:
+        return handlers.transaction.serve(message, lambda: _apply(message, handlers))
+    except OSError as error:
+        # `run_app` would report it as a failure of the connection.
+        raise RuntimeError("the database failed at entry %d" % message.entry) from error
 
 
-def _save_or_load(message: Received, handlers: _Handlers) -> bytes:
-    """Saves or loads a snapshot and returns the line that reports success or the error."""
-    done = {"type": APP_RESPONSE, "entry": message.entry, "save": message.save, "load": message.load}
+def _save_or_load(message: Received, handlers: _Handlers, responses: _Responses) -> bytes:
+    """Saves or loads a snapshot and returns the line that reports success or the error. The line of a
+    background save is sent later.
+    """
+    if message.save and handlers.transaction is not None:
+        handlers.transaction.require_commits()
     try:
         keep = handlers.save if message.save else handlers.load
         if keep is None:
             raise TypeError("the application has no save and load handlers")
-        keep(message.save or message.load)
+        write = keep(message.save or message.load)
+        if message.save and callable(write):
+            threading.Thread(target=_finish_save, args=(message, write, responses), daemon=True).start()
+            return b""
     except Exception as error:
-        traceback.print_exc()
-        return encode_line({**done, "value": str(error) or type(error).__name__})
-    return encode_line(done)
+        return _file_response(message, error)
+    return _file_response(message)
+
+
+def _finish_save(message: Received, write: Callable[[], Any], responses: _Responses) -> None:
+    try:
+        write()
+        response = _file_response(message)
+    except BaseException as error:  # includes SystemExit, which would end only this thread
+        response = _file_response(message, error)
+    with suppress(OSError):  # the main thread detects a closed connection
+        responses.send(response)
+
+
+def _file_response(message: Received, error: Optional[BaseException] = None) -> bytes:
+    done = {"type": APP_RESPONSE, "entry": message.entry, "save": message.save, "load": message.load}
+    if error is None:
+        return encode_line(done)
+    traceback.print_exception(type(error), error, error.__traceback__)
+    return encode_line({**done, "value": str(error) or type(error).__name__})
 
 
 def _apply(message: Received, handlers: _Handlers) -> bytes:
@@ -243,6 +365,7 @@ def run_app(
     first: int = 0,
     credentials: Optional[str] = None,
     later: Optional[LaterHandler] = None,
+    database: Optional[Database] = None,
 ) -> NoReturn:
     """Runs an application process: parses its flags, serves the node and exits. The exit code is 0 when
     the node closes the connection, and 1, with the reason on stderr, when the node is unreachable or
@@ -257,7 +380,7 @@ def run_app(
     except ValueError as error:
         sys.exit(str(error))
     try:
-        serve_app(node, handle, read, save, load, first, credentials, later)
+        serve_app(node, handle, read, save, load, first, credentials, later, database)
     except OSError as error:
         sys.exit("cannot connect to the node at %s: %s" % (format_server(node), error))
     except ProtocolError as error:

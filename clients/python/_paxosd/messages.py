@@ -96,6 +96,8 @@ class Received(NamedTuple):
     called: str = ""
     outcome: str = ""
     answer: str = ""
+    # In a LogResponse without an entry: the token to commit.
+    commit: str = ""
 
 
 # An entry that no log ever reaches. Any node rejects a query for it immediately, even while other requests
@@ -140,6 +142,7 @@ def _flatten(parsed: Any) -> Received:
         read=parsed.get("read") is True,
         save=_text(parsed, "save"),
         load=_text(parsed, "load"),
+        commit=_text(parsed, "commit"),
         error=_text(parsed, "error"),
         leaderaddress=_text(parsed, "leaderaddress"),
         leaderport=_text(parsed, "leaderport"),

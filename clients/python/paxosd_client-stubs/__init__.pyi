@@ -2,6 +2,7 @@
 
 from _paxosd.app import (
     AppHandler as AppHandler,
+    Database as Database,
     read_app_address as read_app_address,
     run_app as run_app,
     serve_app as serve_app,

@@ -2,10 +2,12 @@ use std::io::{BufReader, BufWriter, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
-use std::{env, fmt, io, process};
+use std::{env, fmt, io, process, thread};
 
 use crate::credentials::ClientFile;
+use crate::database::{Database, Transaction};
 use crate::error::reason_of;
 use crate::event_loop::next_line;
 use crate::message::{Line, Received, kind};
@@ -37,7 +39,9 @@ const READ_FAILED: &str = "the read handler failed";
 type Handler<S> = Box<dyn FnMut(&mut S, &str, &TimedRequest) -> Result<String, AppError>>;
 type Reader<S> = Box<dyn FnMut(&S, &str, &TimedRequest) -> Result<String, AppError>>;
 type Later<S> = Box<dyn FnMut(&mut S, &str, &TimedRequest)>;
-type Saver<S> = Box<dyn FnMut(&S, &Path) -> io::Result<()>>;
+/// Writes the snapshot file of a captured state.
+type Writer = Box<dyn FnOnce() -> io::Result<()> + Send>;
+type Saver<S> = Box<dyn FnMut(&S, &Path) -> io::Result<Option<Writer>>>;
 type Loader<S> = Box<dyn FnMut(&mut S, &Path) -> io::Result<()>>;
 
 /// A replicated application: its state and its handlers.
@@ -47,6 +51,7 @@ pub struct App<S> {
     read: Option<Reader<S>>,
     keep: Option<(Saver<S>, Loader<S>)>,
     later: Option<Later<S>>,
+    transaction: Option<Transaction<S>>,
     first: u64,
     credentials: Credentials,
 }
@@ -77,7 +82,16 @@ impl<S> App<S> {
     }
 
     fn made_of(state: S, handle: Handler<S>, later: Option<Later<S>>) -> Self {
-        Self { state, handle, read: None, keep: None, later, first: 0, credentials: Credentials::default() }
+        Self {
+            state,
+            handle,
+            read: None,
+            keep: None,
+            later,
+            transaction: None,
+            first: 0,
+            credentials: Credentials::default(),
+        }
     }
 
     /// Sets the handler for values from [`Client::read`](crate::Client::read). Every value below the
@@ -103,13 +117,36 @@ impl<S> App<S> {
     #[must_use]
     pub fn saves(
         self,
-        save: impl FnMut(&S, &Path) -> io::Result<()> + 'static,
+        mut save: impl FnMut(&S, &Path) -> io::Result<()> + 'static,
         load: impl FnMut(&mut S, &Path) -> io::Result<()> + 'static,
     ) -> Self {
-        Self { keep: Some((Box::new(save), Box::new(load))), ..self }
+        Self { keep: Some((Box::new(move |state, path| save(state, path).map(|()| None)), Box::new(load))), ..self }
     }
 
-    /// Sets the first entry to receive, for an application that persists its own state.
+    /// Like [`saves`](Self::saves), but `capture` only captures the state, and returns a function that writes the
+    /// file. That runs on another thread while later values are handled, and must not see their changes.
+    #[must_use]
+    pub fn saves_in_background<W: FnOnce() -> io::Result<()> + Send + 'static>(
+        self,
+        mut capture: impl FnMut(&S, &Path) -> io::Result<W> + 'static,
+        load: impl FnMut(&mut S, &Path) -> io::Result<()> + 'static,
+    ) -> Self {
+        let save: Saver<S> = Box::new(move |state, path| Ok(Some(Box::new(capture(state, path)?))));
+        Self { keep: Some((save, Box::new(load))), ..self }
+    }
+
+    /// Declares that the state is a [`Database`], from which the application resumes after a restart. Requires
+    /// [`saves`](Self::saves) or [`saves_in_background`](Self::saves_in_background).
+    #[must_use]
+    pub fn database(self) -> Self
+    where
+        S: Database,
+    {
+        Self { transaction: Some(Transaction::new()), ..self }
+    }
+
+    /// Sets the first entry to receive, for an application that commits its own database. Prefer
+    /// [`database`](Self::database).
     #[must_use]
     pub fn first(self, entry: u64) -> Self {
         Self { first: entry, ..self }
@@ -123,35 +160,50 @@ impl<S> App<S> {
     }
 
     /// Applies a message. The error identifies the entry at which the handler failed.
-    fn take(&mut self, message: &Received, answers: &mut impl Write) -> Result<(), FatalError> {
+    fn take(&mut self, message: &Received, answers: &Responses<impl Write + Send + 'static>) -> Result<(), FatalError> {
         if message.kind == kind::ERROR {
             eprintln!("error from the node: {}", message.error);
         }
         if message.kind != kind::LOG_RESPONSE {
             return Ok(());
         }
-        let answer = Line::new(kind::APP_RESPONSE).number("entry", message.entry).truth("read", message.read);
-        let answer = if message.save.is_empty() && message.load.is_empty() {
-            let request = TimedRequest::new(message);
-            let answered = self.apply(message, &request)?;
-            if message.noset {
+        if let Some(transaction) = &mut self.transaction {
+            if !message.commit.is_empty() {
+                transaction.commit(&mut self.state, message.entry, &message.commit)?;
+                answers.add(&response_to(message).text("commit", &message.commit).end());
                 return Ok(());
             }
-            let fill = |line: Line| line.number("id", message.id).number("no", message.no);
-            let answer = answer.request(fill);
-            match answered {
-                Ok(value) => request.add_to(answer.text("value", &value)),
-                Err(refusal) => answer.text("value", &refusal.to_string()),
+            if message.load.is_empty() {
+                transaction.require_commits()?;
             }
-        } else {
-            let why = self.keep(message).err().map_or(String::new(), |error| error.to_string());
-            if !why.is_empty() {
-                eprintln!("cannot save or load the snapshot at entry {}: {why}", message.entry);
-            }
-            answer.text("save", &message.save).text("load", &message.load).text("value", &why)
+        }
+        if message.save.is_empty() && message.load.is_empty() {
+            return self.respond(message, answers);
+        }
+        self.save_or_load(message, answers);
+        Ok(())
+    }
+
+    /// Handles a write or a read.
+    fn respond(&mut self, message: &Received, answers: &Responses<impl Write>) -> Result<(), FatalError> {
+        if let Some(transaction) = self.transaction.as_mut().filter(|_| !message.read) {
+            transaction.open(&mut self.state, message.entry)?;
+        }
+        let request = TimedRequest::new(message);
+        let answered = self.apply(message, &request)?;
+        if let Some(transaction) = &self.transaction {
+            transaction.check(&mut self.state, message.entry)?;
+        }
+        if message.noset {
+            return Ok(());
+        }
+        let fill = |line: Line| line.number("id", message.id).number("no", message.no);
+        let answer = response_to(message).request(fill);
+        let answer = match answered {
+            Ok(value) => request.add_to(answer.text("value", &value)),
+            Err(refusal) => answer.text("value", &refusal.to_string()),
         };
-        // A write error means that the connection is closed, which the next read detects.
-        let _ = answers.write_all(answer.end().as_bytes());
+        answers.add(&answer.end());
         Ok(())
     }
 
@@ -181,14 +233,59 @@ impl<S> App<S> {
         answer.map_err(|_| FatalError(format!("the handler failed at entry {}", message.entry)))
     }
 
-    /// Saves or loads a snapshot. A panic becomes an error, and the node retries later.
-    fn keep(&mut self, message: &Received) -> io::Result<()> {
-        let kept = catch_unwind(AssertUnwindSafe(|| match &mut self.keep {
+    /// Saves or loads a snapshot, and reports the result once the file is complete.
+    fn save_or_load(&mut self, message: &Received, answers: &Responses<impl Write + Send + 'static>) {
+        let outcome = recovering(|| match &mut self.keep {
             None => Err(io::Error::other("the application has no save and load handlers")),
             Some((save, _)) if !message.save.is_empty() => save(&self.state, Path::new(&message.save)),
-            Some((_, load)) => load(&mut self.state, Path::new(&message.load)),
-        }));
-        kept.unwrap_or_else(|_| Err(io::Error::other("it panicked")))
+            Some((_, load)) => load(&mut self.state, Path::new(&message.load)).map(|()| None),
+        });
+        let entry = message.entry;
+        let answer = response_to(message).text("save", &message.save).text("load", &message.load);
+        let report = move |result: io::Result<()>| {
+            let why = result.err().map_or(String::new(), |error| error.to_string());
+            if !why.is_empty() {
+                eprintln!("cannot save or load the snapshot at entry {entry}: {why}");
+            }
+            answer.text("value", &why).end()
+        };
+        let Ok(Some(write)) = outcome else { return answers.add(&report(outcome.map(|_| ()))) };
+        let answers = Responses(Arc::clone(&answers.0));
+        thread::spawn(move || {
+            answers.add(&report(recovering(write)));
+            let _ = answers.flush();
+        });
+    }
+}
+
+fn response_to(message: &Received) -> Line {
+    Line::new(kind::APP_RESPONSE).number("entry", message.entry).truth("read", message.read)
+}
+
+/// Converts a panic in a save or a load to an error, after which the node retries.
+fn recovering<T>(step: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+    catch_unwind(AssertUnwindSafe(step)).unwrap_or_else(|_| Err(io::Error::other("it panicked")))
+}
+
+/// The buffered responses. A background save adds its own from another thread.
+struct Responses<W>(Arc<Mutex<W>>);
+
+impl<W: Write> Responses<W> {
+    fn new(writer: W) -> Self {
+        Self(Arc::new(Mutex::new(writer)))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, W> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// A write error means that the connection is closed, which the next read detects.
+    fn add(&self, lines: &str) {
+        let _ = self.lock().write_all(lines.as_bytes());
+    }
+
+    fn flush(&self) -> io::Result<()> {
+        self.lock().flush()
     }
 }
 
@@ -241,6 +338,10 @@ pub fn serve_app<S>(node: &str, mut app: App<S>) -> Result<(), FatalError> {
             "`first` cannot be combined with `later`, which starts from the first entry or a snapshot; remove `first`";
         return Err(FatalError(why.to_owned()));
     }
+    if app.transaction.is_some() && (app.keep.is_none() || app.first > 0) {
+        return Err(FatalError("`database` requires `saves`, and cannot be combined with `first`".to_owned()));
+    }
+    let resume = app.transaction.as_ref().map(|transaction| transaction.resume(&mut app.state)).transpose()?;
     let node =
         Server::read(node).ok_or_else(|| FatalError(format!("{node} is not a server address: use HOST:PORT")))?;
     let own = ClientFile::find(&app.credentials)?;
@@ -249,14 +350,14 @@ pub fn serve_app<S>(node: &str, mut app: App<S>) -> Result<(), FatalError> {
     let socket = transport::dial(&addresses, Duration::MAX).map_err(lost)?;
     let last = socket.try_clone().map_err(|error| lost(reason_of(&error)))?;
     let (incoming, outgoing, token) = transport::open(socket, own.as_deref()).map_err(lost)?;
-    let (mut lines, mut answers) =
-        (BufReader::with_capacity(64 << 10, incoming), BufWriter::with_capacity(64 << 10, outgoing));
+    let mut lines = BufReader::with_capacity(64 << 10, incoming);
+    let answers = Responses::new(BufWriter::with_capacity(64 << 10, outgoing));
     let hello = Line::new(kind::CLIENT_APP).number("entry", app.first);
     let hello = hello.truth("reads", app.read.is_some()).truth("saves", app.keep.is_some());
-    let hello = hello.truth("later", app.later.is_some());
+    let hello = hello.truth("later", app.later.is_some()).text("resume", &resume.unwrap_or_default());
     // With a token, no session is opened: none is needed, and the role app permits none.
     let greeting = if token.is_some() { String::new() } else { Line::new(kind::CLIENT_CONNECT_REQUEST).end() };
-    let _ = answers.write_all((greeting + &hello.text("token", &token.unwrap_or_default()).end()).as_bytes());
+    answers.add(&(greeting + &hello.text("token", &token.unwrap_or_default()).end()));
     let mut began = Instant::now();
     loop {
         // The responses to values that arrived together are sent in one write.
@@ -273,7 +374,7 @@ pub fn serve_app<S>(node: &str, mut app: App<S>) -> Result<(), FatalError> {
             if !message.save.is_empty() && answers.flush().is_err() {
                 return Ok(());
             }
-            if let Err(error) = app.take(&message, &mut answers) {
+            if let Err(error) = app.take(&message, &answers) {
                 let _ = answers.flush();
                 leave(last);
                 return Err(error);
@@ -305,9 +406,11 @@ mod tests {
     fn a_panic_in_the_read_handler_fails_only_that_read() {
         let mut app = App::new((), |(), _, _| Ok(String::new())).reads(|(), _, _| panic!("no such key"));
         let message = Received { kind: kind::LOG_RESPONSE, read: true, ..Received::default() };
-        let mut answers = Vec::new();
-        app.take(&message, &mut answers).unwrap();
-        assert!(String::from_utf8(answers).unwrap().contains(r#""value":"error: the read handler failed""#));
+        let answers = Responses::new(Vec::new());
+        app.take(&message, &answers).unwrap();
+        assert!(
+            String::from_utf8(answers.lock().clone()).unwrap().contains(r#""value":"error: the read handler failed""#)
+        );
     }
 
     #[test]
@@ -315,9 +418,9 @@ mod tests {
         let broken = |_: &(), _: &Path| -> io::Result<()> { panic!("no room") };
         let mut app = App::new((), |(), _, _| Ok(String::new())).saves(broken, |(), _| Ok(()));
         let message = Received { kind: kind::LOG_RESPONSE, save: "state".into(), ..Received::default() };
-        let mut answers = Vec::new();
-        app.take(&message, &mut answers).unwrap();
+        let answers = Responses::new(Vec::new());
+        app.take(&message, &answers).unwrap();
         let said = r#"{"type":14,"save":"state","value":"it panicked"}"#;
-        assert_eq!(String::from_utf8(answers).unwrap().trim_end(), said);
+        assert_eq!(String::from_utf8(answers.lock().clone()).unwrap().trim_end(), said);
     }
 }

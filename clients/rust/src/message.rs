@@ -47,6 +47,8 @@ pub(crate) struct Received<'a> {
     /// The path of the snapshot to save or load.
     pub save: String,
     pub load: String,
+    /// The token to commit.
+    pub commit: String,
     pub error: String,
     pub leaderaddress: String,
     pub leaderport: String,
@@ -96,6 +98,7 @@ impl<'a> Received<'a> {
                 "watch" => message.watch = truth(&piece)?,
                 "save" => message.save = text(&piece)?,
                 "load" => message.load = text(&piece)?,
+                "commit" => message.commit = text(&piece)?,
                 "error" => message.error = text(&piece)?,
                 "leaderaddress" => message.leaderaddress = text(&piece)?,
                 "leaderport" => message.leaderport = text(&piece)?,

@@ -2,10 +2,10 @@ import { PROJECT } from '../../support/project.js';
 import { useTempDirectory } from '../../support/temp-directory.js';
 import { buildJavaExample } from './java.js';
 import { describeLanguage, LANGUAGES } from './languages.js';
-import { BUILD_TIMEOUT_MS } from './native.js';
+import { BUILD_TIMEOUT_MS, buildExample, GO, RUST } from './native.js';
 import { RunningProgram } from './programs.js';
 
-/** Turns an application's source into its command. Except in Java, the SDK is already imported. */
+/** Turns an application's source into its command. Except in the compiled languages, the SDK is already imported. */
 const COMMANDS = {
   typescript: (source) => [
     process.execPath,
@@ -20,6 +20,8 @@ const COMMANDS = {
     `import sys; sys.path.insert(0, "${PROJECT}clients/python"); from paxosd_client import run_app\n${source}`,
   ],
   shell: (source) => ['bash', '-c', `set -eu; source '${PROJECT}clients/shell/paxosd.sh'\n${source}`],
+  go: (source, directory) => [buildExample(GO, source, directory)],
+  rust: (source, directory) => [buildExample(RUST, source, directory)],
   java: (source, directory) => buildJavaExample(source, directory),
 } satisfies Record<string, (source: string, directory: string) => [string, ...string[]]>;
 
@@ -42,8 +44,10 @@ export function describeInlineApps(
 
     for (const [name, source] of Object.entries(sources) as [Name, string][]) {
       const language = LANGUAGES.find((one) => one.name.toLowerCase() === name)!;
+      let built: [string, ...string[]] | undefined;
       const start = (port: number): RunningProgram => {
-        const command = COMMANDS[name](source, directory());
+        const command = built ?? COMMANDS[name](source, directory());
+        built = command;
         const env = { PAXOS_ADDR: '127.0.0.1', PAXOS_PORT: String(port) };
         return (program = new RunningProgram({ ...language, command: () => command }, 'kvapp', [], env));
       };

@@ -29,6 +29,9 @@ final class AppConnection implements AutoCloseable {
   /** Upper bound on the arrival time of the oldest value in the batch. */
   private long began = System.nanoTime();
 
+  /** Null if the application has no {@link Database}. */
+  private Transaction transaction;
+
   private AppConnection(Socket socket) throws IOException {
     this.socket = socket;
     lines = new LineReader(socket.getInputStream());
@@ -57,7 +60,8 @@ final class AppConnection implements AutoCloseable {
   }
 
   /** Serves until the node has closed the connection. */
-  void serve(Application application) throws Exception {
+  void serve(Application application, Transaction transaction) throws Exception {
+    this.transaction = transaction;
     while (true) {
       Iterable<Received> messages;
       try {
@@ -117,32 +121,80 @@ final class AppConnection implements AutoCloseable {
   }
 
   private void flush() throws IOException {
-    answers.writeTo(socket.getOutputStream());
+    if (answers.size() > 0) send(answers.toByteArray());
     answers.reset();
   }
 
-  private void serve(Received message, Application application) throws Exception {
-    if (!message.save().isEmpty() || !message.load().isEmpty()) saveOrLoad(message, application);
-    else if (message.type() == Message.LOG_RESPONSE) apply(message, application);
-    else if (message.type() == Message.ERROR) System.err.println("error from the node: " + message.error());
+  /** A background save calls this from another thread. */
+  private synchronized void send(byte[] bytes) throws IOException {
+    socket.getOutputStream().write(bytes);
   }
 
-  /** Saves or loads a snapshot and returns the line that reports success or the error. */
+  private void serve(Received message, Application application) throws Exception {
+    if (message.type() == Message.ERROR) System.err.println("error from the node: " + message.error());
+    if (message.type() != Message.LOG_RESPONSE) return;
+    if (transaction != null && !message.commit().isEmpty()) {
+      commit(message);
+      return;
+    }
+    if (transaction != null && message.load().isEmpty()) transaction.requireCommits();
+    if (!message.save().isEmpty() || !message.load().isEmpty()) saveOrLoad(message, application);
+    else apply(message, application);
+  }
+
+  private void commit(Received message) throws IOException {
+    transaction.commit(message.entry(), message.commit());
+    Message done = Message.of(Message.APP_RESPONSE).with("entry", message.entry()).with("commit", message.commit());
+    answers.write(done.toLine());
+  }
+
+  /** Saves or loads a snapshot, and reports success or the error once the file is complete. */
   private void saveOrLoad(Received message, Application application) throws IOException {
     Message done = Message.of(Message.APP_RESPONSE)
         .with("entry", message.entry())
         .with("save", message.save())
         .with("load", message.load());
-    boolean isSave = !message.save().isEmpty();
     try {
-      Application.StateFile keeper = isSave ? application.saver : application.loader;
-      if (keeper == null) throw new IllegalStateException("the application has no save and load handlers");
-      keeper.accept(Path.of(isSave ? message.save() : message.load()));
+      Application.Writer writer = useFile(message, application);
+      if (writer != null) {
+        Thread thread = new Thread(() -> finishSave(writer, done), "paxosd-save");
+        thread.setDaemon(true);
+        thread.start();
+        return;
+      }
     } catch (Exception | Error error) {
-      error.printStackTrace();
-      done.with("value", error.toString());
+      reportFailure(done, error);
     }
     answers.write(done.toLine());
+  }
+
+  /** Returns the writer of a background save, and otherwise null. */
+  private static Application.Writer useFile(Received message, Application application) throws Exception {
+    boolean isSave = !message.save().isEmpty();
+    if (isSave ? application.saver == null : application.loader == null) {
+      throw new IllegalStateException("the application has no save and load handlers");
+    }
+    if (isSave) return application.saver.capture(Path.of(message.save()));
+    application.loader.accept(Path.of(message.load()));
+    return null;
+  }
+
+  private void finishSave(Application.Writer writer, Message done) {
+    try {
+      writer.write();
+    } catch (Exception | Error error) {
+      reportFailure(done, error);
+    }
+    try {
+      send(done.toLine());
+    } catch (IOException ignored) {
+      // The serving thread detects a closed connection.
+    }
+  }
+
+  private static void reportFailure(Message done, Throwable error) {
+    error.printStackTrace();
+    done.with("value", error.toString());
   }
 
   private void apply(Received message, Application application) throws IOException {
@@ -150,6 +202,7 @@ final class AppConnection implements AutoCloseable {
       throw new IllegalStateException(
           "the later handler needs timestamps, which this older node does not send; upgrade the node");
     }
+    if (transaction != null && !message.read()) transaction.open(message.entry());
     boolean maySchedule = application.later != null && !message.read();
     PendingActions actions = maySchedule ? new PendingActions() : null;
     TimedRequest request = new TimedRequest(message, actions);
@@ -174,6 +227,7 @@ final class AppConnection implements AutoCloseable {
       answer.with("value", "error: " + READ_FAILED);
     }
     request.close();
+    if (transaction != null) transaction.check(message.entry());
     if (!message.noset()) answers.write(answer.toLine());
   }
 

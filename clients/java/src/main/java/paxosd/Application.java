@@ -47,14 +47,30 @@ public final class Application {
     void accept(Path file) throws Exception;
   }
 
+  /** Captures the state for a snapshot, and returns what writes it to the file. */
+  @FunctionalInterface
+  public interface Capture {
+    Writer capture(Path file) throws Exception;
+  }
+
+  /** Writes the snapshot file of a captured state. */
+  @FunctionalInterface
+  public interface Writer {
+    void write() throws Exception;
+  }
+
   final TimedHandler handler;
 
   /** Null if the application does not use time. */
   final Later later;
 
   TimedHandler reader;
-  StateFile saver;
+
+  /** Returns null if it has already written the file. */
+  Capture saver;
+
   StateFile loader;
+  private Database database;
   private long first;
   private String credentials;
 
@@ -104,12 +120,33 @@ public final class Application {
    * any value is handled. Without them, the log is never compacted and is replayed in full at every start.
    */
   public Application keepsState(StateFile save, StateFile load) {
-    saver = save;
+    Capture atOnce = file -> {
+      save.accept(file);
+      return null;
+    };
+    return keepsStateInBackground(save == null ? null : atOnce, load);
+  }
+
+  /**
+   * Like {@link #keepsState}, but {@code capture} only captures the state. Its result writes the file on
+   * another thread while later values are handled, and must not see their changes.
+   */
+  public Application keepsStateInBackground(Capture capture, StateFile load) {
+    saver = capture;
     loader = load;
     return this;
   }
 
-  /** Sets the first entry to receive, for an application that persists its own state. */
+  /** Lets the application resume from its own database after a restart. Requires {@link #keepsState}. */
+  public Application database(Database database) {
+    this.database = database;
+    return this;
+  }
+
+  /**
+   * Sets the first entry to receive, for an application that commits its own database. Prefer {@link
+   * #database}.
+   */
   public Application from(long entry) {
     first = entry;
     return this;
@@ -171,13 +208,18 @@ public final class Application {
       throw new IllegalStateException(
           "from cannot be combined with later, which starts from the first entry or a snapshot; remove from");
     }
+    if (database != null && (saver == null || first > 0)) {
+      throw new IllegalStateException("database requires keepsState, and cannot be combined with from");
+    }
+    Transaction transaction = database == null ? null : new Transaction(database);
     Message hello = Message.of(Message.CLIENT_APP)
         .with("entry", first)
         .with("reads", reader != null)
         .with("saves", saver != null)
-        .with("later", later != null);
+        .with("later", later != null)
+        .with("resume", transaction == null ? "" : transaction.resume());
     try (AppConnection connection = AppConnection.open(node, Credentials.find(credentials), hello)) {
-      connection.serve(this);
+      connection.serve(this, transaction);
     }
   }
 

@@ -14,6 +14,7 @@ import java.util.Map;
  * @param watch the response is sent again whenever it changes
  * @param save in a LogResponse without an entry: the path of the snapshot to save
  * @param load likewise, the path of the snapshot to load
+ * @param commit likewise, the token to commit
  * @param leaderHost in a ClientRedirect: the leader's IP address, if {@code leaderAddress} is a host name
  * @param members in a ClientConn: the member addresses, if they have changed
  * @param cluster in a ClientConn: the cluster name
@@ -32,6 +33,7 @@ public record Received(
     boolean watch,
     String save,
     String load,
+    String commit,
     String error,
     String leaderAddress,
     String leaderPort,
@@ -75,6 +77,7 @@ public record Received(
         Boolean.TRUE.equals(fields.get("watch")),
         text(fields, "save"),
         text(fields, "load"),
+        text(fields, "commit"),
         text(fields, "error"),
         text(fields, "leaderaddress"),
         text(fields, "leaderport"),
