@@ -1,43 +1,62 @@
 """Statement-based replication of SQLite: each value is SQL, which every node executes on its own database
 file.
 
-The changes of a value are committed together with its log position, so a restarted process resumes from
-there. The response texts are replicated state and must not change.
+The node decides when the database is committed, and a restarted process resumes from there. The response
+texts are replicated state and must not change.
 """
 
 import json
 import sqlite3
 import sys
-import zlib
-from contextlib import closing, contextmanager
-from typing import Any, Iterator, Optional
+from contextlib import closing
+from typing import Any, Callable, List
 
 from deterministic import Connection, Refused
-from paxosd_client import MAX_VALUE_COST, AppError, AppRequest, run_app, value_cost
+from paxosd_client import MAX_VALUE_COST, AppError, AppRequest, Database, run_app, value_cost
 
-OWN_TABLE = "paxosd_entries"
-MAX_ANSWERS = 1000  # recent responses are retained across a restart, because clients may still wait for them
+OWN_TABLE = "paxosd_token"
 
 path = next((word for word in sys.argv[1:] if not word.startswith("-")), "store.db")
 
 
-def connect(*pragmas: str) -> Connection:
-    db = Connection(path, OWN_TABLE)
-    # Commits need no fsync, because transactions lost in a power failure are replayed from the log.
-    for pragma in ("busy_timeout = 5000", "journal_mode = wal", "synchronous = normal", "foreign_keys = on", *pragmas):
-        db.execute("pragma " + pragma)
-    return db
+class Transaction:
+    """The transaction that stays open until the node requests a commit.
 
+    A statement of a client can make SQLite roll all of it back, as `insert or rollback` and an interrupted
+    write do. Its values are therefore retained, so that they can be executed again.
+    """
 
-@contextmanager
-def transaction() -> Iterator[None]:
-    db.execute("begin immediate")
-    try:
-        yield
+    def __init__(self) -> None:
+        self.values: List[str] = []
+        self.stored = ""
+
+    def token(self) -> str:
+        row = db.execute("select token from paxosd_token").fetchone()
+        if row is not None:
+            return str(row[0])
+        # Only an empty database may return an empty token.
+        return "unknown" if db.execute("select 1 from sqlite_schema where name != ?", (OWN_TABLE,)).fetchone() else ""
+
+    def store(self, token: str) -> None:
+        if not db.in_transaction:
+            db.execute("begin immediate")
+        db.execute("replace into paxosd_token values (1, ?)", (token,))
+        self.stored = token
+
+    def commit(self) -> None:
         db.execute("commit")
-    finally:
+        self.values.clear()
+
+    def undo_value(self) -> None:
+        """Returns to the state before the current value."""
         if db.in_transaction:
-            db.execute("rollback")
+            db.execute("rollback to value")
+            db.execute("release value")
+            return
+        for value in self.values:
+            self.store(self.stored)  # also resets last_insert_rowid(), as it did before the first execution
+            execute(db, value)
+        self.store(self.stored)
 
 
 def execute(on: Connection, value: str) -> str:
@@ -58,70 +77,75 @@ def execute(on: Connection, value: str) -> str:
     return answer
 
 
-def recall(request: AppRequest, sign: str) -> Optional[str]:
-    """Returns the stored response if this entry was executed before a restart."""
-    (last,) = db.execute("select max(entry) from paxosd_entries").fetchone()
-    if last is None or request.entry > last:
-        return None
-    known = db.execute("select sign, answer from paxosd_entries where entry = ?", (request.entry,)).fetchone()
-    if known is not None and known[0] != sign:
-        raise RuntimeError("%s belongs to another cluster: name another file, or remove it" % path)
-    return known[1] if known else "error: it was executed, and its answer isn't kept any more"
+def schema_version() -> int:
+    return int(db.execute("pragma schema_version").fetchone()[0])
+
+
+def may_fail_at_commit(version_before: int) -> bool:
+    """Deferred foreign keys and virtual tables report some errors only when the transaction is committed."""
+    found = db.execute("select 1 from sqlite_schema where sql like '%deferred%' or sql like 'create virtual%'")
+    return found.fetchone() is not None or schema_version() != version_before
 
 
 def handle(value: str, request: AppRequest) -> str:
-    sign = "%d:%d:%d" % (request.id, request.no, zlib.crc32(value.encode(errors="surrogatepass")))
+    version = schema_version()
+    db.execute("savepoint value")
     try:
-        with transaction():
-            known = recall(request, sign)
-            if known is not None:
-                return known
-            # Insert first, so that last_insert_rowid() starts from the same value after a restart.
-            note(request, sign, "")
-            answer = execute(db, value)
-            note(request, sign, answer)
+        answer = execute(db, value)
+        if may_fail_at_commit(version):
+            # This is safe, but the process must load a snapshot if it crashes before the node's next commit.
+            transaction.commit()
+        else:
+            db.execute("release value")
+            transaction.values.append(value)
+        return answer
     except (Refused, sqlite3.IntegrityError) as error:
-        answer = "error: %s" % error
-        with transaction():
-            note(request, sign, answer)
-    return answer
-
-
-def note(request: AppRequest, sign: str, answer: str) -> None:
-    again = "on conflict do update set answer = excluded.answer"
-    db.execute("insert into paxosd_entries values (?, ?, ?) " + again, (request.entry, sign, answer))
-    db.execute("delete from paxosd_entries where entry <= ?", (request.entry - MAX_ANSWERS,))
-
-
-def read(value: str, request: AppRequest) -> str:
-    # With an outdated schema, SQLite reports an invalid statement as a change of the schema.
-    reader.execute("select 1 from paxosd_entries limit 1").fetchall()
-    try:
-        return execute(reader, value)
-    except Refused as error:
+        transaction.undo_value()
         raise AppError(error) from None
 
 
-def save(path: str) -> None:
-    # The backup API preserves rowids, which "vacuum into" would change.
-    with closing(sqlite3.connect(path)) as file:
-        db.backup(file)
-        # The copy inherits WAL mode, in which a later change would bypass the snapshot's checksum.
-        file.execute("pragma journal_mode = delete")
+def read(value: str, request: AppRequest) -> str:
+    # Another connection would not see the open transaction.
+    db.execute("pragma query_only = on")
+    try:
+        return execute(db, value)
+    except Refused as error:
+        raise AppError(error) from None
+    finally:
+        db.execute("pragma query_only = off")
 
 
-def load(path: str) -> None:
-    # The node trusts the database once this returns, so a power failure must not undo it.
-    db.execute("pragma synchronous = full")
-    with closing(sqlite3.connect(path)) as file:
+def save(file_path: str) -> Callable[[], None]:
+    # The node has just requested a commit. This read transaction retains that state while later values change it.
+    view = sqlite3.connect(path, isolation_level=None, check_same_thread=False)
+    view.executescript("begin; select * from paxosd_token")
+
+    def write() -> None:
+        # The backup API preserves rowids, which "vacuum into" would change.
+        with closing(view), closing(sqlite3.connect(file_path)) as file:
+            view.backup(file)
+            # The copy inherits WAL mode, in which a later change would bypass the snapshot's checksum.
+            file.execute("pragma journal_mode = delete")
+
+    return write
+
+
+def load(file_path: str) -> None:
+    with closing(sqlite3.connect(file_path)) as file:
         file.backup(db)
-    db.execute("pragma synchronous = normal")
+    create_own_table()  # the snapshot may come from a version without it
+
+
+def create_own_table() -> None:
+    db.execute("create table if not exists paxosd_token (id integer primary key, token text)")
 
 
 if __name__ == "__main__":
-    db = connect()
-    db.execute("create table if not exists paxosd_entries (entry integer primary key, sign text, answer text)")
-    reader = connect("query_only = on")
-    (first,) = db.execute("select min(entry) from paxosd_entries").fetchone()
-    # Entry 0 declares that the database is empty.
-    run_app(handle, read=read, save=save, load=load, first=0 if first is None else max(1, first))
+    db = Connection(path, OWN_TABLE)
+    # Commits need no fsync, because transactions lost in a power failure are replayed from the log.
+    for pragma in ("busy_timeout = 5000", "journal_mode = wal", "synchronous = normal", "foreign_keys = on"):
+        db.execute("pragma " + pragma)
+    create_own_table()
+    transaction = Transaction()
+    database = Database(token=transaction.token, store=transaction.store, commit=transaction.commit)
+    run_app(handle, read=read, save=save, load=load, database=database)

@@ -19,17 +19,22 @@ class Interrupted(sqlite3.Connection):
         super().backup(target, pages=1, progress=on_progress)
 
 class Request:
-    entry = 0
+    time_ms = 1
+    def later(value, at_ms): pass
 
-def run_app(handle, save, load, first):
+AppError = Exception
+Database = dict
+
+def run_app(handle, later, save, load, database):
     def deposit(value):
-        Request.entry += 1
-        return handle(value, Request)
+        response = handle(value, Request)
+        database["commit"]()
+        return response
     mode = sys.argv[1]
-    Request.entry = first + 10000 * (mode == "balance")
     if mode == "fill":
-        for name in "abcdefgh":
-            deposit(name * 9000 + " 1")
+        for first in "abcdefghijklmnop":
+            for second in "abcdefghijklmnop":
+                deposit(first + second * 90 + " 1")
         print(deposit("ann 1"))
         save("state")
         print(deposit("ann 5"))

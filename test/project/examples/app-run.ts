@@ -23,6 +23,7 @@ interface PendingAction {
 interface Hello {
   readonly entry?: number;
   readonly later?: boolean;
+  readonly resume?: string;
 }
 
 /**
@@ -36,6 +37,9 @@ export class AppRun {
   readonly first: number;
   /** The next entry to deliver. A test may change it. */
   next: number;
+  /** The token in its database, if it commits on request. */
+  readonly resume: string | undefined;
+  #has_committed = false;
   readonly #has_clock: boolean;
   #now_ms = Date.UTC(2027, 0, 1);
   #open: PendingAction[] = [];
@@ -43,11 +47,12 @@ export class AppRun {
   private constructor(
     program: RunningProgram,
     connection: FakeConnection,
-    { entry = 0, later = false }: Hello,
+    { entry = 0, later = false, resume }: Hello,
   ) {
     this.#program = program;
     this.#connection = connection;
     this.first = entry;
+    this.resume = resume;
     this.next = Math.max(1, entry);
     this.#has_clock = later;
   }
@@ -96,8 +101,15 @@ export class AppRun {
     }
   }
 
+  /** Has the application commit a token, if it commits on request. */
+  async commit(token = 'none'): Promise<void> {
+    this.#has_committed = true;
+    if (this.resume !== undefined) await this.#exchange({ entry: this.next, commit: token });
+  }
+
   /** Delivers a value as the next entry and returns the response. */
-  handle(value: string | object): Promise<string> {
+  async handle(value: string | object): Promise<string> {
+    if (this.resume !== undefined && !this.#has_committed) await this.commit();
     const entry = this.next++;
     return this.#exchange({ request: { id: SESSION, no: entry }, entry, value: textOf(value) });
   }
@@ -138,7 +150,8 @@ export class AppRun {
   }
 
   /** Sends a read and returns the response. */
-  read(value: string | object): Promise<string> {
+  async read(value: string | object): Promise<string> {
+    if (this.resume !== undefined && !this.#has_committed) await this.commit();
     return this.#exchange({
       request: { id: SESSION, no: 1 },
       entry: this.next,
@@ -148,7 +161,8 @@ export class AppRun {
   }
 
   /** Requests a snapshot. Resolves with the error, or an empty string on success. */
-  save(path: string): Promise<string> {
+  async save(path: string): Promise<string> {
+    await this.commit();
     return this.#exchange({ entry: this.next, save: path });
   }
 

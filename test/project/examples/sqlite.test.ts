@@ -40,7 +40,7 @@ describeUnless(lacks('Python 3.11', IS_NEW_PYTHON))('examples: the store on SQLi
       ['create temp table u (n)', "temporary tables aren't possible here"],
       ['create table temp.u (n)', "temporary tables aren't possible here"],
       ['create virtual table temp.u using fts5 (n)', "temporary tables aren't possible here"],
-      ['delete from paxosd_entries', 'paxosd_entries is not for guests'],
+      ['delete from paxosd_token', 'paxosd_token is not for guests'],
       ['select * from sqlite_stmt', 'sqlite_stmt is not for guests'],
       ['select zeroblob(1000000000)', 'too big'],
       [
@@ -96,25 +96,36 @@ describeUnless(lacks('Python 3.11', IS_NEW_PYTHON))('examples: the store on SQLi
     expect(stdout).to.equal("[5, -5, 0, '01234', '1_000', '12345678901234567890']\n");
   });
 
-  it('resumes after a restart and returns the original response to a replayed entry', async () => {
+  it('resumes at its last commit after a restart', async () => {
     const first = await start();
+    expect(first.resume).to.equal('new');
     await first.handle('create table t (id integer primary key, n integer)');
     const add = 'insert into t (n) select count(*) + 10 from t returning id, n';
     expect(await first.handle(add)).to.equal('[{"id": 1, "n": 10}]');
-    const refusal = await first.handle('insert into t values (1, 1)');
+    await first.commit('abc');
+    expect(await first.handle(add)).to.equal('[{"id": 2, "n": 11}]');
     await first.end();
     const second = await start();
-    // It requests the log from its oldest stored response.
-    expect(second.first).to.equal(1);
-    second.next = 2;
-    expect(await second.handle(add)).to.equal('[{"id": 1, "n": 10}]');
-    expect(await second.handle('insert into t values (1, 1)')).to.equal(refusal);
+    expect(second.resume).to.equal('abc');
+    expect(await second.handle(['select last_insert_rowid() as id'])).to.equal('[{"id": 1}]');
     expect(await second.handle(add)).to.equal('[{"id": 2, "n": 11}]');
-    expect(await second.handle(['select last_insert_rowid() as id'])).to.equal('[{"id": 5}]');
-    await second.end();
-    const foreign = await start();
-    const outcome = await foreign.handle('create table other (n)').catch(String);
-    expect(outcome).to.include('belongs to another cluster');
+  });
+
+  it('retains earlier values if a statement rolls the transaction back or violates a deferred key', async () => {
+    const store = await start();
+    await store.handle('create table t (id integer primary key)');
+    await store.commit();
+    await store.handle('insert into t values (1), (2)');
+    await store.handle('insert into t values (last_insert_rowid() + 10)');
+    const ids = '[{"id": 1}, {"id": 2}, {"id": 11}]';
+    expect(await store.handle('insert or rollback into t values (3), (1)')).to.include('UNIQUE constraint');
+    expect(await store.read('insert or rollback into t values (1)')).to.include('readonly');
+    expect(await store.read('select * from t')).to.equal(ids);
+    await store.handle('create table child (parent references t deferrable initially deferred)');
+    expect(await store.handle('insert into child values (7)')).to.include('FOREIGN KEY constraint failed');
+    await store.commit();
+    expect(await store.read('select * from t')).to.equal(ids);
+    expect(await store.read('select * from child')).to.equal('[]');
   });
 
   it('rejects a stale fencing token, and preserves rowids in a snapshot', async () => {

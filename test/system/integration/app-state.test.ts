@@ -44,7 +44,11 @@ describe('integration: the applications of docs/guides/applications.md', functio
       const client = all.client();
       const deposit = async (value: string): Promise<string> => (await client.request(value)).value;
       expect(await deposit('ann 100')).to.equal('ann has 100');
-      expect(await deposit('ann all')).to.equal('usage: NAME AMOUNT');
+      expect(await deposit('ann all')).to.equal('error: usage: NAME AMOUNT');
+      // A successor does not know the token in the database, and loads a snapshot.
+      for (const node of all.nodes) {
+        await node.until('the first snapshot', ({ snapshots }) => snapshots?.kept.length === 1);
+      }
       await (await all.leader()).kill();
       expect(await deposit('ann 100')).to.equal('ann has 200');
       const leader = await all.leader();

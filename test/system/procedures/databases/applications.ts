@@ -21,13 +21,31 @@ export interface PublishedApp {
   readonly balanceIn: (response: string) => number;
 }
 
-const FAILED_MIGRATION = 'db.execute("update balances set amount = amount * 100"); import missing_library';
+const FAILED_MIGRATION =
+  'db.execute("update balances set amount = amount * 100"); db.commit(); import missing_library';
 
-export function guideProgram(): string {
-  const blocks = codeBlocks(readText('docs/guides/applications.md'), 'python');
-  const program = blocks.find((text) => text.includes('bank.db'));
-  if (program === undefined) throw new Error('the guide has no program with a database');
+function bankIn(page: string): string {
+  const program = codeBlocks(readText(page), 'python').find((text) => /bank\.db[^]*\nrun_app\(/.test(text));
+  if (program === undefined) throw new Error(`${page} has no program with a database`);
   return program;
+}
+
+/** The bank that stores tokens. */
+export function guideProgram(): string {
+  return bankIn('docs/guides/applications.md');
+}
+
+/** The bank that passes `first`. */
+export function referenceProgram(): string {
+  return bankIn('docs/reference/applications.md');
+}
+
+/** The guide's bank with the `save` of the reference, which writes in the background. */
+export function backgroundProgram(): string {
+  const blocks = codeBlocks(readText('docs/reference/applications.md'), 'python');
+  const save = blocks.find((text) => text.includes('return write'));
+  if (save === undefined) throw new Error('the reference has no save in the background');
+  return substitute(guideProgram(), [/def save\(path\):\n.*\n/, `${save}\n`]);
 }
 
 /** The program of the guide, or a variant of it. */

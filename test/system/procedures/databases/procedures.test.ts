@@ -10,7 +10,7 @@ import { FAULTS_TIMEOUT_MS } from '../../../support/depth.js';
 import { eventually } from '../../../support/process.js';
 import { backUp, succeed } from '../../../support/restoring.js';
 import { itSlowUnless, itUnless, lacksPrograms } from '../../../support/skipping.js';
-import { bank, store, type PublishedApp } from './applications.js';
+import { bank, referenceProgram, store, type PublishedApp } from './applications.js';
 import { BANK_CLUSTER, BankSite } from './bank-site.js';
 
 type Procedure = (site: BankSite) => Promise<void>;
@@ -194,7 +194,13 @@ describe('procedures with an application that has its own database', function ()
     perform(lifeCycle, bank()),
   );
 
-  for (const [name, app] of Object.entries({ "the guide's bank": bank, 'examples/sqlite': store })) {
+  const applications = {
+    "the guide's bank": bank,
+    'the bank that passes first': () => bank(referenceProgram()),
+    'examples/sqlite': store,
+  };
+
+  for (const [name, app] of Object.entries(applications)) {
     for (const [title, procedure] of Object.entries(PROCEDURES)) {
       itSlowUnless(skip)(`${name}: ${title}`, () => perform(procedure, app()));
     }

@@ -8,12 +8,16 @@ import { substitute } from '../../../support/patterns.js';
 import { eventually, PAXOSD } from '../../../support/process.js';
 import { describeWithReleases, initializeWithRelease, releasedScript } from '../../../support/releases.js';
 import { succeed } from '../../../support/restoring.js';
-import { bank, guideProgram } from './applications.js';
+import { bank, referenceProgram } from './applications.js';
 import { BANK_CLUSTER, BankSite } from './bank-site.js';
 import { SEGMENT_BYTES } from '../../../support/cluster.js';
 
-/** The guide's bank, but its responses hide the state. It resumes at its last entry, as after 5,000 requests. */
-const OPAQUE = substitute(guideProgram(), [/return "%s has %d".*/, 'return "ok"'], ['last - 5000', 'last']);
+/** The bank that passes `first`, but its responses hide the state. It resumes at its last entry, as after 5,000 requests. */
+const OPAQUE = substitute(
+  referenceProgram(),
+  [/return "%s has %d".*/, 'return "ok"'],
+  ['last - 5000', 'last'],
+);
 
 describeWithReleases('a cluster whose nodes have diverged under release 1.0.0', function () {
   this.timeout(FAULTS_TIMEOUT_MS);
