@@ -3,6 +3,8 @@ import { hasPassed } from '../../../tools/conform/report.js';
 import { run } from '../../../tools/conform/run.js';
 import { appSuite } from '../../../tools/conform/apps/suite.js';
 import { describeLanguage, PYTHON } from '../../project/clients/languages.js';
+import { backgroundProgram, guideProgram } from '../../system/procedures/databases/applications.js';
+import { substitute } from '../../support/patterns.js';
 import { EVERY, some } from '../../support/depth.js';
 import { PROJECT } from '../../support/project.js';
 import { useTempDirectory } from '../../support/temp-directory.js';
@@ -53,8 +55,8 @@ describe('paxosd conform app', () => {
       it('passes all checks for the key-value application', () =>
         expectPasses(
           appSuite({ command: language.command('kvapp'), values: VALUES, timeout_ms: LONG_TIMEOUT_MS }),
-          // It sets no alarms.
-          { inconclusive: ['own-values'] },
+          // It sets no alarms, and has no database.
+          { inconclusive: ['own-values', 'commits'] },
         ));
     });
   }
@@ -65,17 +67,24 @@ describe('paxosd conform app', () => {
     );
     const command = [process.execPath, `${PROJECT}examples/lock/app.js`];
     const only = EVERY ? [] : ['own-values'];
-    return expectPasses(appSuite({ command, values, timeout_ms: LONG_TIMEOUT_MS }), { only });
+    return expectPasses(appSuite({ command, values, timeout_ms: LONG_TIMEOUT_MS }), {
+      only,
+      inconclusive: EVERY ? ['commits'] : [],
+    });
   });
 
   describeLanguage(PYTHON, () => {
     const directory = useTempDirectory();
 
-    async function outcomesOf(source: string, only: readonly string[]): Promise<string[]> {
+    async function outcomesOf(
+      source: string,
+      only: readonly string[],
+      values = ['a', 'b'],
+    ): Promise<string[]> {
       const python = ['env', '-C', directory(), `PYTHONPATH=${PROJECT}clients/python`, 'python3', '-B'];
       const command = [...python, '-c', `from paxosd_client import run_app\n${source}`];
-      const suite = appSuite({ command, values: ['a', 'b'], timeout_ms: LONG_TIMEOUT_MS });
-      return (await run(suite, { only, jobs: 1 })).map(({ outcome }) => outcome);
+      const suite = appSuite({ command, values, timeout_ms: LONG_TIMEOUT_MS });
+      return (await run(suite, { only, jobs: 2 })).map(({ outcome }) => outcome);
     }
 
     it('repeats the request numbers after a snapshot', async () => {
@@ -83,6 +92,42 @@ describe('paxosd conform app', () => {
 def save(path): open(path, "w").close()
 run_app(lambda value, request: str(request.no), save=save, load=lambda path: None)`;
       expect(await outcomesOf(source, ['snapshot-any-value'])).to.deep.equal(['kept']);
+    });
+
+    const DEPOSITS = ['ann 1', 'ann 2'];
+
+    it('passes the database of the guide, with a save in the background', async () => {
+      const only = ['deterministic', 'saves', 'any-value', 'own-values', 'background-save', 'commits'];
+      expect(await outcomesOf(backgroundProgram(), only, DEPOSITS)).to.deep.equal(only.map(() => 'kept'));
+    });
+
+    for (const [fault, ...edit] of [
+      ['commits by itself', '    request.later(', '    db.commit()\n    request.later('],
+      ['keeps state in memory', '(int(amount), name)', '(seen.append(0) or len(seen), name)'],
+    ] as const) {
+      it(`detects a database that ${fault}`, async () => {
+        const source = `seen = []\n${substitute(guideProgram(), edit)}`;
+        expect(await outcomesOf(source, ['commits'], DEPOSITS)).to.deep.equal(['broken']);
+      });
+    }
+
+    it('detects a background save that includes a later value', async () => {
+      // The writer always loses the race.
+      const source = `
+import threading
+values, is_late = [], threading.Event()
+def handle(value, request):
+    values.append(value)
+    is_late.set()
+    return "".join(values)
+def save(path):
+    is_late.clear()
+    def write():
+        is_late.wait()
+        with open(path, "w") as file: file.write("".join(values))
+    return write
+run_app(handle, save=save, load=lambda path: values.extend(open(path).read()))`;
+      expect(await outcomesOf(source, ['background-save'])).to.deep.equal(['broken']);
     });
 
     it('sends unusual values at entries that a database has not executed', async () => {

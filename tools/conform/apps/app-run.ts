@@ -22,7 +22,9 @@ interface ExpectedResponse {
   readonly entry: number;
   readonly id: number;
   readonly no: number;
-  readonly kind: 'entry' | 'read' | 'save' | 'load';
+  readonly kind: 'entry' | 'read' | 'save' | 'load' | 'commit';
+  /** The token that a commit must echo. */
+  readonly token?: string | undefined;
 }
 
 /** A fired alarm or the result of a call. */
@@ -49,6 +51,22 @@ const ENTRY_MS = 1000;
 
 const ADDRESS = { leaderaddress: '127.0.0.1', leaderport: '9' };
 
+/** The token of a commit from which no check resumes. */
+const ANY_TOKEN = 'none';
+
+/** Scheduled actions are part of the response. */
+function describeResponse({ value: raw, later, call }: AppResponse): string {
+  const value = textOf(raw);
+  return later === undefined && call === undefined ? value : JSON.stringify({ value, later, call });
+}
+
+function kindOf({ read, save, load, commit }: AppResponse): ExpectedResponse['kind'] {
+  if (read === true) return 'read';
+  if (commit !== undefined) return 'commit';
+  if (save !== undefined) return 'save';
+  return load === undefined ? 'entry' : 'load';
+}
+
 /** One run of the application under test. Sends it log entries and validates its responses. */
 export class AppRun {
   readonly #subject: Subject;
@@ -65,6 +83,11 @@ export class AppRun {
   no = 0;
   /** The application's ClientApp, which declares its features. */
   features: ClientApp | undefined;
+  /**
+   * A snapshot that the application loads before its first message, unless that is a `load` or a commit. It
+   * undoes what earlier runs have left in its database.
+   */
+  initial_snapshot: string | undefined;
   /** The pending alarms and calls, keyed by value and by target and value. */
   readonly #pendingActions = new Map<string, ActionResult>();
 
@@ -127,8 +150,9 @@ export class AppRun {
   }
 
   /** Asserts that this response is expected and in order. */
-  #check({ entry, request, read, save, load }: AppResponse): void {
-    const kind = read === true ? 'read' : save !== undefined ? 'save' : load !== undefined ? 'load' : 'entry';
+  #check(response: AppResponse): void {
+    const { entry, request } = response;
+    const kind = kindOf(response);
     const same = (due: ExpectedResponse): boolean => due.kind === kind && due.entry === entry;
     const index = this.#expected.findIndex(
       kind === 'read' ? (due) => same(due) && due.no === request.no : same,
@@ -137,6 +161,9 @@ export class AppRun {
     const broken = (why: string): Violation => new Violation(why, 'Application protocol');
     if (due === undefined) {
       throw broken(`the application sent an unexpected response for entry ${entry} (${kind})`);
+    }
+    if (response.commit !== due.token) {
+      throw broken(`the response to the commit at entry ${entry} does not repeat its token`);
     }
     const earlier = this.#expected.slice(0, index).find((before) => before.kind === 'entry');
     if (kind === 'entry' && earlier !== undefined) {
@@ -203,6 +230,7 @@ export class AppRun {
 
   /** Delivers an alarm or call result at `entry` and resolves with the response. */
   async deliverResult(entry: number, result: ActionResult): Promise<string[]> {
+    await this.#reset();
     this.#expected.push({ entry, id: 0, no: 0, kind: 'entry' });
     const own = { request: { entry }, entry, later: true, ...result, ...this.#timeOf(entry) };
     this.send({ type: MessageType.LogResponse, ...own });
@@ -215,26 +243,89 @@ export class AppRun {
     entries: readonly number[],
     options: DeliveryOptions = {},
   ): Promise<string[]> {
+    await this.#reset();
     this.send(...values.map((value, i) => this.#logResponse(entries[i] ?? i, value, options)));
     return this.#isNoset(options) ? [] : this.answers(values.length);
   }
 
   /** Sends a value in small fragments. */
   async deliverFragmented(value: string, entry: number, pause: () => Promise<void>): Promise<string[]> {
+    await this.#reset();
     await this.#channel?.sendFragmented(this.#logResponse(entry, value, {}), pause);
     return this.answers(1);
   }
 
+  async #reset(): Promise<void> {
+    if (this.initial_snapshot === undefined) return;
+    const error = await this.state('load', this.initial_snapshot, 0);
+    if (error !== '') {
+      throw new Violation(`the application failed to load its state: ${error}`, 'Application protocol');
+    }
+  }
+
+  /** Whether the application commits its database on request. */
+  get commits(): boolean {
+    return this.features?.resume !== undefined;
+  }
+
+  #request(kind: 'save' | 'load' | 'commit', argument: string, entry: number): OutgoingMessage {
+    this.#expected.push({ entry, id: 0, no: 0, kind, token: kind === 'commit' ? argument : undefined });
+    return { type: MessageType.LogResponse, request: { entry }, entry, [kind]: argument };
+  }
+
+  /** Has the application commit a token, if it commits on request. */
+  async commit(token: string, entry: number): Promise<void> {
+    if (!this.commits) return;
+    this.initial_snapshot = undefined;
+    this.send(this.#request('commit', token, entry));
+    const [error = ''] = await this.answers(1);
+    if (error !== '') throw new Violation(`the application failed to commit: ${error}`, 'Checkpoints');
+  }
+
   /** Sends `save` or `load` and resolves with the error text, which is empty on success. */
   async state(kind: 'save' | 'load', file: string, entry: number): Promise<string> {
-    this.#expected.push({ entry, id: 0, no: 0, kind });
-    this.send({ type: MessageType.LogResponse, request: { entry }, entry, [kind]: file });
+    if (kind === 'load') this.initial_snapshot = undefined;
+    else await this.#prepareSave(entry);
+    this.send(this.#request(kind, file, entry));
     const [reply = ''] = await this.answers(1);
+    if (kind === 'load' && reply === '') await this.commit(ANY_TOKEN, entry);
     return reply;
   }
 
+  async #prepareSave(entry: number): Promise<void> {
+    await this.#reset();
+    await this.commit(ANY_TOKEN, entry);
+  }
+
+  /**
+   * Sends `save`, the values and a commit in one write, so that a background save overlaps them. Resolves with
+   * the error text of the save and the responses to the values.
+   */
+  async saveDuring(
+    file: string,
+    entry: number,
+    values: readonly string[],
+  ): Promise<{ readonly error: string; readonly responses: string[] }> {
+    await this.#prepareSave(entry);
+    const messages = [
+      this.#request('save', file, entry),
+      ...values.map((value, i) => this.#logResponse(entry + i, value, {})),
+      ...(this.commits ? [this.#request('commit', ANY_TOKEN, entry + values.length)] : []),
+    ];
+    this.send(...messages);
+    const answers = await this.#take(messages.length);
+    return {
+      error: textOf(answers.find(({ save }) => save !== undefined)?.value ?? ''),
+      responses: answers.filter((answer) => kindOf(answer) === 'entry').map(describeResponse),
+    };
+  }
+
   async answers(count: number): Promise<string[]> {
-    const answers: string[] = [];
+    return (await this.#take(count)).map(describeResponse);
+  }
+
+  async #take(count: number): Promise<AppResponse[]> {
+    const answers: AppResponse[] = [];
     while (answers.length < count) {
       const answer = await this.#answers.take(this.#timeout_ms);
       if (answer === undefined) {
@@ -245,12 +336,7 @@ export class AppRun {
         );
       }
       this.#recordActions(answer);
-      const { later, call } = answer;
-      const value = textOf(answer.value);
-      // Scheduled actions are part of the response.
-      answers.push(
-        later === undefined && call === undefined ? value : JSON.stringify({ value, later, call }),
-      );
+      answers.push(answer);
     }
     return answers;
   }
@@ -263,6 +349,13 @@ export class AppRun {
         `the application closed the connection without a response for entry ${this.#expected[0]?.entry ?? 0}`,
       ),
     );
+  }
+
+  /** Ends the process with SIGKILL. */
+  async kill(): Promise<void> {
+    this.#subject.kill();
+    await this.#subject.ended;
+    await this.end();
   }
 
   async end(): Promise<void> {

@@ -1,8 +1,7 @@
-import { readFileSync } from 'node:fs';
 import { pause } from '../harness/inbox.js';
 import { Violation, Inconclusive, Undeclared, type Check } from '../common/check.js';
 import type { AppRun } from './app-run.js';
-import type { AppHarness } from './harness.js';
+import { readSnapshot, saveSnapshot, type AppHarness } from './harness.js';
 import { unusualValues } from './unusual-values.js';
 
 type AppCheck = Check<AppHarness>;
@@ -242,21 +241,6 @@ const NON_LEADERS: readonly AppCheck[] = [
   },
 ];
 
-/** Requests a snapshot, and returns the contents of the file at the moment of the response. */
-async function save(app: AppRun, file: string, entry: number): Promise<Buffer> {
-  const reply = await app.state('save', file, entry);
-  if (reply !== '') throw new Violation(`the application failed to save its state: ${reply}`);
-  return readSnapshot(file);
-}
-
-function readSnapshot(file: string): Buffer {
-  try {
-    return readFileSync(file);
-  } catch (error) {
-    throw new Violation(`the application left no readable snapshot in ${file}: ${String(error)}`);
-  }
-}
-
 /**
  * Call after the application has exited. A node checksums the file as soon as the application responds, so
  * the buffers that a runtime writes at exit come too late.
@@ -306,17 +290,16 @@ const ABILITIES: readonly AppCheck[] = [
     needs: 'deterministic',
     run: async (harness) => {
       const { values } = harness;
-      const half = Math.floor(values.length / 2);
-      // The saved values are sent again, because a repeated request often reveals the state.
-      const rest = [...values.slice(half), ...values.slice(0, half)];
+      const { saved, rest } = split(values);
+      const half = saved.length;
       const entries = entriesFrom(half, rest.length);
       const first = await harness.start();
       if (first.features?.saves !== true) {
         throw new Undeclared('the application did not declare `saves` in ClientApp');
       }
-      await runThrough(first, values.slice(0, half));
+      await runThrough(first, saved);
       const file = harness.newFile();
-      const acknowledged = await save(first, file, half);
+      const acknowledged = await saveSnapshot(first, file, half);
       const { no } = first;
       const expected = await first.deliver(rest, entries);
       await first.end();
@@ -358,7 +341,7 @@ const ABILITIES: readonly AppCheck[] = [
       const end = firstUnused(first) + values.length;
       await deliverEach(first, values, firstUnused(first));
       const file = harness.newFile();
-      await save(first, file, end);
+      await saveSnapshot(first, file, end);
       const { no } = first;
       // In the same order, a repeated write could restore a lost value before a later request reveals the loss.
       const probes = [...values, ...harness.values].reverse();
@@ -413,5 +396,88 @@ const ABILITIES: readonly AppCheck[] = [
   },
 ];
 
+/** A save in the background races with the values, and may win. */
+const BACKGROUND_SAVE_ROUNDS = 4;
+
+/** The first half of the values, and then all of them, because a repeated request often reveals the state. */
+function split(values: readonly string[]): { readonly saved: string[]; readonly rest: string[] } {
+  const half = Math.floor(values.length / 2);
+  return { saved: values.slice(0, half), rest: [...values.slice(half), ...values.slice(0, half)] };
+}
+
+/** Starts the application after a crash, and checks that its database has the last committed token. */
+async function resume(harness: AppHarness, token: string, entry: number): Promise<AppRun> {
+  const app = await harness.start();
+  const found = app.features?.resume;
+  if (found !== token) {
+    throw new Violation(
+      `the application committed the token ${token}, but presented ${JSON.stringify(found)} after a crash. ` +
+        'Store the token in the transaction of the changes, and commit only on request',
+    );
+  }
+  await app.commit(token, entry);
+  return app;
+}
+
+/** Saves and commits that overlap other work. */
+const INTERRUPTIONS: readonly AppCheck[] = [
+  {
+    name: 'background-save',
+    level: 'must',
+    clause: 'Application protocol',
+    rule: 'A snapshot contains no entry that follows the `save`, even if the application executes it before the file is complete.',
+    needs: 'saves',
+    run: async (harness) => {
+      const { saved, rest } = split(harness.values);
+      const entries = entriesFrom(saved.length, rest.length);
+      for (let round = 0; round < BACKGROUND_SAVE_ROUNDS; round++) {
+        const first = await harness.start();
+        await runThrough(first, saved);
+        const { no } = first;
+        const file = harness.newFile();
+        const { error, responses } = await first.saveDuring(file, saved.length, rest);
+        if (error !== '') throw new Violation(`the application failed to save its state: ${error}`);
+        await first.end();
+
+        const second = await harness.start();
+        const failure = await second.state('load', file, saved.length);
+        if (failure !== '') throw new Violation(`the application failed to load its state: ${failure}`);
+        second.no = no;
+        const why = 'after loading a snapshot that it wrote while it executed later values';
+        compare(rest, responses, await second.deliver(rest, entries), why);
+        await second.end();
+      }
+    },
+  },
+  {
+    name: 'commits',
+    level: 'must',
+    clause: 'Checkpoints',
+    rule: 'After a crash, an application that declares `resume` presents its last committed token, and has exactly the state of that commit.',
+    needs: 'deterministic',
+    run: async (harness) => {
+      const { saved, rest } = split(harness.values);
+      const entries = entriesFrom(saved.length, rest.length);
+      const first = await harness.start();
+      if (!first.commits) throw new Inconclusive('the application did not declare `resume` in ClientApp');
+      await runThrough(first, saved);
+      await first.commit('first-token', saved.length);
+      const { no } = first;
+      const expected = await first.deliver(rest, entries);
+      await first.kill();
+
+      const second = await resume(harness, 'first-token', saved.length);
+      second.no = no;
+      compare(rest, expected, await second.deliver(rest, entries), 'after a crash between two commits');
+    },
+  },
+];
+
 /** All checks for applications. */
-export const APP_CHECKS: readonly AppCheck[] = [...BASICS, ...STATES, ...NON_LEADERS, ...ABILITIES];
+export const APP_CHECKS: readonly AppCheck[] = [
+  ...BASICS,
+  ...STATES,
+  ...NON_LEADERS,
+  ...ABILITIES,
+  ...INTERRUPTIONS,
+];

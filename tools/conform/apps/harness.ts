@@ -1,3 +1,4 @@
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ViolationMonitor } from '../harness/violation-monitor.js';
 import { makeDirectory, removeDirectory } from '../harness/directory.js';
@@ -15,18 +16,31 @@ export interface AppOptions {
   readonly timeout_ms: number;
 }
 
+/** What the harnesses of a suite have learnt about the application. */
+export interface InitialState {
+  /** Whether it commits a database on request; undefined until it has first started. */
+  commits?: boolean;
+  /** The snapshot of that database before the first check. */
+  snapshot?: Buffer;
+}
+
 /** Simulates a node for successive runs of an application. */
 export class AppHarness {
   readonly violations = new ViolationMonitor();
   readonly values: readonly string[];
   readonly #options: AppOptions;
+  readonly #initial: InitialState;
+  readonly #release: () => void;
   readonly transcript = new Transcript();
   readonly #listeners: Listener[] = [];
   readonly #runs: AppRun[] = [];
   #directory: string | undefined;
   #files = 0;
 
-  constructor(options: AppOptions) {
+  /** `release` is called once this harness no longer needs the application's database for itself. */
+  constructor(options: AppOptions, initial: InitialState, release: () => void) {
+    this.#release = release;
+    this.#initial = initial;
     this.#options = options;
     this.values = options.values;
   }
@@ -36,6 +50,8 @@ export class AppHarness {
    * log.
    */
   async start(welcome: HandshakeMode = 'welcome'): Promise<AppRun> {
+    // An open transaction locks the database.
+    await Promise.all(this.#runs.filter((appRun) => appRun.commits).map((appRun) => appRun.end()));
     const current: { appRun?: AppRun } = {};
     const listener = await Listener.open((socket) => {
       const channel = new TestConnection(socket, this.transcript, 'node', 'app', {
@@ -62,7 +78,24 @@ export class AppHarness {
     subject.closeInput();
     current.appRun = new AppRun(subject, this.violations, welcome, this.#options.timeout_ms);
     this.#runs.push(current.appRun);
-    return current.appRun.started();
+    const appRun = await current.appRun.started();
+    this.#initial.commits = appRun.commits;
+    if (appRun.commits) await this.#prepareDatabase(appRun);
+    else this.#release();
+    return appRun;
+  }
+
+  /** A database outlives its process, but each run must begin with the same state. */
+  async #prepareDatabase(appRun: AppRun): Promise<void> {
+    if (appRun.features?.saves !== true) {
+      throw new Violation('the application declared `resume` without `saves` in ClientApp', 'Checkpoints');
+    }
+    const file = this.newFile();
+    if (this.#initial.snapshot === undefined) this.#initial.snapshot = await saveSnapshot(appRun, file, 0);
+    else {
+      writeFileSync(file, this.#initial.snapshot);
+      appRun.initial_snapshot = file;
+    }
   }
 
   /** Returns the path of a file that does not exist yet. */
@@ -73,6 +106,7 @@ export class AppHarness {
 
   async close(): Promise<void> {
     await Promise.all(this.#runs.map((appRun) => appRun.end()));
+    this.#release();
     await Promise.all(this.#listeners.map((listener) => listener.stop()));
     if (this.#directory !== undefined) removeDirectory(this.#directory);
   }
@@ -83,4 +117,19 @@ function commandFor(command: readonly string[], port: string): string[] {
   const filled = fill(command, { addr: LOOPBACK, port });
   const has_placeholders = filled.some((word, i) => word !== command[i]);
   return has_placeholders ? filled : [...filled, `-paxos_addr=${LOOPBACK}`, `-paxos_port=${port}`];
+}
+
+/** Requests a snapshot, and returns the contents of the file at the moment of the response. */
+export async function saveSnapshot(app: AppRun, file: string, entry: number): Promise<Buffer> {
+  const reply = await app.state('save', file, entry);
+  if (reply !== '') throw new Violation(`the application failed to save its state: ${reply}`);
+  return readSnapshot(file);
+}
+
+export function readSnapshot(file: string): Buffer {
+  try {
+    return readFileSync(file);
+  } catch (error) {
+    throw new Violation(`the application left no readable snapshot in ${file}: ${String(error)}`);
+  }
 }

@@ -36,6 +36,7 @@ export const CLAUSES = [
   'Determinism',
   'Connecting an application',
   'Application protocol',
+  'Checkpoints',
   'Time',
   'Alarms',
   'Errors',
