@@ -27,6 +27,7 @@ import { checkouts, proxyModes } from './measures/paired.js';
 import { peers } from './measures/peers.js';
 import { POSTGRES_MEASURES } from './measures/postgres.js';
 import { programs } from './measures/programs.js';
+import { sqliteApp } from './measures/sqlite-app.js';
 import { witness } from './measures/witness.js';
 import { PEER_NAMES, type PeerName } from './peer/peers.js';
 import { profileSection } from './profile.js';
@@ -42,6 +43,7 @@ const MEASURES: readonly Measure[] = [
   failover,
   catchUp,
   overload,
+  sqliteApp,
   kept,
   keptHttp,
   proxyModes,
