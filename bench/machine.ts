@@ -8,19 +8,32 @@ const GIB = 2 ** 30;
 
 /** Describes the machine and software versions of a run. */
 export function machineTable(directory: string): Table {
-  const all = cpus();
-  const models = [...new Set(all.map(({ model }) => model.trim()))];
   return {
     headings: ['', ''],
     rows: [
-      ['processors', `${all.length} × ${models.join(', ')}`],
-      ['memory', `${(totalmem() / GIB).toFixed(1)} GiB`],
+      ['processors', processors()],
+      ['memory', memory()],
       ['system', `Linux ${release()}`],
       ["file system of the nodes' data", fileSystem(directory)],
       ['Node', process.version],
       ['paxosd', `${VERSION}, commit ${commit()}`],
     ],
   };
+}
+
+/** The hardware and the runtime, for the line below a published table. */
+export function machineSummary(): string {
+  return `${processors()} with ${memory()}, and Node.js ${process.versions.node}`;
+}
+
+function processors(): string {
+  const all = cpus();
+  const models = [...new Set(all.map(({ model }) => model.trim()))];
+  return `${all.length} × ${models.join(', ')}`;
+}
+
+function memory(): string {
+  return `${(totalmem() / GIB).toFixed(1)} GiB`;
 }
 
 function output(command: string, args: readonly string[]): string | undefined {

@@ -1,14 +1,14 @@
 /** `npm run bench`: benchmarks a local cluster of real nodes, and writes results.md. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, realpathSync } from 'node:fs';
+import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { bundledRuntime } from '../test/runner/bundled-runtime.js';
 import { paxosdIn, PROJECT } from './paths.js';
 import { isPeerName, PEER_NAMES, type PeerName } from './peer/peers.js';
 import { startProgress } from './progress.js';
-import { PERFORMANCE_PAGE } from './publish.js';
+import { PERFORMANCE_PAGE, selectionFor } from './publish.js';
 import { measureNames, runBench } from './run.js';
 import { FULL, QUICK, USUAL } from './scale.js';
 
@@ -87,7 +87,8 @@ const program = new Command('bench')
   )
   .option('--profile', 'profile the nodes and report the hottest functions')
   .addOption(
-    new Option('--publish', 'write the tables into docs/design/performance.md').conflicts([
+    new Option('--publish', 'measure and rewrite the tables of docs/design/performance.md').conflicts([
+      'against',
       'quick',
       'profile',
     ]),
@@ -132,12 +133,13 @@ const scale = flags.quick ? QUICK : flags.full ? FULL : USUAL;
 const directory = { ...scale.directory, large_gb: flags.gb ?? scale.directory.large_gb };
 const programs = { names: flags.program ?? scale.programs.names, mb: flags.mb ?? scale.programs.mb };
 const rounds = flags.rounds === undefined ? {} : { rounds: flags.rounds, paired_rounds: flags.rounds };
+const selected = { only: flags.only, peers: flags.peer };
+const selection = flags.publish ? selectionFor(readFileSync(PERFORMANCE_PAGE, 'utf8'), selected) : selected;
 
 try {
   const path = await runBench({
     scale: { ...scale, directory, programs, state_mb: flags.mb ?? scale.state_mb, ...rounds },
-    only: flags.only,
-    peers: flags.peer,
+    ...selection,
     against: flags.against,
     profile: flags.profile === true,
     page: flags.publish === true ? PERFORMANCE_PAGE : undefined,

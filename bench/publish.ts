@@ -7,6 +7,7 @@
  */
 import { join } from 'node:path';
 import { PROJECT } from './paths.js';
+import { PEER_NAMES, type PeerName } from './peer/peers.js';
 import { tableText, type Section } from './report.js';
 import { BenchError } from './wait.js';
 
@@ -17,6 +18,19 @@ const BLOCK = /^<!-- bench: ([\w-]+)\/([\w-]+) -->$.*?^<!-- \/bench -->$/gms;
 /** The measurements that have a table on the page. */
 export function publishedMeasures(page: string): string[] {
   return [...new Set(Array.from(page.matchAll(BLOCK), ([, measure = '']) => measure))];
+}
+
+interface Selection {
+  readonly only: readonly string[];
+  readonly peers: readonly PeerName[];
+}
+
+/** Completes the selection of a run with `--publish`: by default, it refreshes every row and column of the page. */
+export function selectionFor(page: string, { only, peers }: Selection): Selection {
+  return {
+    only: only.length > 0 ? only : publishedMeasures(page),
+    peers: peers.length > 0 ? peers : PEER_NAMES,
+  };
 }
 
 /**

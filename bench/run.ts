@@ -7,7 +7,7 @@ import type { Context, Measure } from './context.js';
 import { EchoProcess } from './echo-process.js';
 import { baselineOfOneRequest_us, measureBaseline, middleBaseline, type Baseline } from './baseline.js';
 import { Generator } from './generator.js';
-import { commit, machineTable } from './machine.js';
+import { commit, machineSummary, machineTable } from './machine.js';
 import { bulk } from './measures/bulk.js';
 import { catchUp } from './measures/catch-up.js';
 import { core } from './measures/core.js';
@@ -146,7 +146,7 @@ function requireKnown(options: BenchOptions): void {
 }
 
 function publish(page: string, { name }: Measure, section: Section, { command }: BenchOptions): void {
-  const source = `Measured by \`${command}\`, at commit ${commit()}.`;
+  const source = `Measured at commit ${commit()}, on ${machineSummary()}, by \`${command}\`.`;
   writeFileSync(page, withTables(readFileSync(page, 'utf8'), name, section, source));
 }
 

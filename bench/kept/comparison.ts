@@ -93,6 +93,7 @@ export async function resources(all: readonly System[], idle_ms: number): Promis
   const watches = all.map(({ pids }) => watchActivity(pids));
   await pause(idle_ms);
   return {
+    name: 'resources',
     headings: ['system', 'MiB per machine after the load', '% of a core per machine when idle'],
     rows: all.map(({ name }, i) => [
       name,

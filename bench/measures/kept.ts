@@ -197,6 +197,7 @@ async function failovers(context: Context, cluster: KeptCluster): Promise<Table>
     waits_ms.push(await cluster.failOver());
   }
   return {
+    name: 'failover',
     headings: ['primaries killed', 'ms until another proxy responds'],
     rows: [[figure(waits_ms.length), over(waits_ms, (ms) => ms)]],
   };

@@ -93,7 +93,8 @@ async function measureRun(context: Context, checkout: Checkout, megabytes: numbe
     const result = await measureEvents(cluster, machine, megabytes);
     await cluster.kill();
     for (const other of cluster.machines) if (other !== machine) await cluster.discard(other);
-    const label = `${releaseOf(checkout)}, ${figure(megabytes)} MB`;
+    const size = `${figure(megabytes)} MB`;
+    const label = context.against === undefined ? size : `${releaseOf(checkout)}, ${size}`;
     return { ...result, label, bare: await measureBare(cluster, machine) };
   } finally {
     await cluster.kill();

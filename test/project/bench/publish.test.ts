@@ -1,5 +1,6 @@
 import { expect } from 'chai';
-import { PERFORMANCE_PAGE, publishedMeasures, withTables } from '../../../bench/publish.js';
+import { PEER_NAMES } from '../../../bench/peer/peers.js';
+import { PERFORMANCE_PAGE, publishedMeasures, selectionFor, withTables } from '../../../bench/publish.js';
 import { measureNames } from '../../../bench/run.js';
 import { readText } from '../docs/markdown.js';
 
@@ -30,6 +31,18 @@ describe('bench --publish', () => {
 
   it('rejects a marker without a table', () => {
     expect(() => publish(PAGE, 'x')).to.throw('a has no table "y"; correct the marker');
+  });
+
+  it('selects the measurements of the page and all other systems by default', () => {
+    expect(selectionFor(PAGE, { only: [], peers: [] })).to.deep.equal({
+      only: ['a', 'b'],
+      peers: PEER_NAMES,
+    });
+  });
+
+  it('retains an explicit selection', () => {
+    const selected = { only: ['b'], peers: ['etcd'] } as const;
+    expect(selectionFor(PAGE, selected)).to.deep.equal(selected);
   });
 
   it('has a measurement for every marker of the performance page', () => {
