@@ -28,6 +28,7 @@ export const maybeText: Reader<string | undefined> = (value) =>
 export const maybeTrue: Reader<true | undefined> = (value) => (value === true ? true : undefined);
 
 export const number: Reader<number> = (value) => maybeNumber(value) ?? 0;
+export const count: Reader<number> = (value) => Math.max(0, Math.trunc(number(value)));
 export const text: Reader<string> = (value) => maybeText(value) ?? '';
 export const numberOrNull: Reader<number | null> = (value) => maybeNumber(value) ?? null;
 export const textOrNull: Reader<string | null> = (value) => maybeText(value) ?? null;
@@ -41,6 +42,11 @@ export const ignored: Reader<undefined> = () => undefined;
 /** Leaves an absent field absent, where `read` would supply a default. */
 export function optional<Value>(read: Reader<Value>): Reader<Value | undefined> {
   return (value) => (value === undefined ? undefined : read(value));
+}
+
+/** Leaves null as it is, where `read` would supply a default. */
+export function nullable<Value>(read: Reader<Value>): Reader<Value | null> {
+  return (value) => (value === null ? null : read(value));
 }
 
 export function orNull<Value>(read: Reader<Value | undefined>): Reader<Value | null> {
@@ -79,4 +85,24 @@ export function having<Shape>(needed: Table, read: Reader<Shape>): Reader<Shape 
     const is_complete = Object.entries(needed).every(([name, check]) => check(fields[name]) !== undefined);
     return is_complete ? read(value) : undefined;
   };
+}
+
+/**
+ * Whether `read` finds every field as it expects it, and so supplies no default and drops no item. The value
+ * may have further fields. This is for JSON that must be refused if it is wrong, and passed on unchanged
+ * otherwise.
+ */
+export function conforms(value: unknown, read: Reader<unknown>): boolean {
+  return contains(value, read(value));
+}
+
+function contains(whole: unknown, part: unknown): boolean {
+  if (typeof part !== 'object' || part === null) return whole === part;
+  if (typeof whole !== 'object' || whole === null || lengthOf(whole) !== lengthOf(part)) return false;
+  return Object.entries(part).every(([name, field]) => contains(fieldsOf(whole)[name], field));
+}
+
+/** Undefined for an object that is not an array. */
+function lengthOf(value: object): number | undefined {
+  return Array.isArray(value) ? value.length : undefined;
 }

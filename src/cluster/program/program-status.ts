@@ -394,10 +394,11 @@ export function keptStatus(
   };
 }
 
-/** These describe the local run of the program, so they are outdated on a former primary. */
-function primaryFields(
-  report: ProgramReport,
-): Pick<KeptStatus, 'unkept' | 'unreplicated' | 'exposed' | 'held_back' | 'response_time'> {
+/** These describe the local run of the program, so only the primary reports them. */
+export const PRIMARY_FIELDS = ['held_back', 'response_time', 'unkept', 'unreplicated', 'exposed'] as const;
+export type PrimaryFields = Pick<KeptStatus, (typeof PRIMARY_FIELDS)[number]>;
+
+function primaryFields(report: ProgramReport): PrimaryFields {
   const { unreplicated, exposed, lately, response_time } = report;
   return {
     unkept: report.unkept,

@@ -35,7 +35,7 @@ import type { Backlog } from './backlog-watch.js';
 import { pastEvent } from './node-event.js';
 import { portMappings, programStatus } from './program/read-status.js';
 
-const PLOTS = {
+export const PLOTS = {
   answers: listOf(numberOrNull),
   median_ms: listOf(numberOrNull),
   p99_ms: listOf(numberOrNull),
@@ -50,7 +50,7 @@ export type Seconds = Fields<typeof SECONDS>;
 const DISK_SPACE = { free_bytes: number, size_bytes: number };
 export type DiskSpace = Fields<typeof DISK_SPACE>;
 
-const ALARMS: ReadersOf<AlarmsStatus> = {
+export const ALARMS: ReadersOf<AlarmsStatus> = {
   open: number,
   next_ms: numberOrNull,
   late_ms: number,
@@ -60,7 +60,7 @@ const ALARMS: ReadersOf<AlarmsStatus> = {
   time_ahead_ms: optional(number),
 };
 
-const CALLS: ReadersOf<CallsSummary> = {
+export const CALLS: ReadersOf<CallsSummary> = {
   name: text,
   open: number,
   is_named: trueByDefault,
@@ -70,7 +70,7 @@ const CALLS: ReadersOf<CallsSummary> = {
   failing_ms: number,
 };
 
-const BACKUP: ReadersOf<BackupStatus> = {
+export const BACKUP: ReadersOf<BackupStatus> = {
   url: text,
   timeline: textOrNull,
   uploaded: number,

@@ -16,6 +16,7 @@ import type { Address } from '../../core/types/address.js';
 import { agentOfId, idOfAgent, memberId, type AgentIndex } from '../../core/types/ids.js';
 import type { AgentState } from '../../core/state/state.js';
 import { CAUGHT_UP_ENTRIES, type MemberList, type MemberStatus } from '../../cluster/members/member-list.js';
+import { PRIMARY_FIELDS, type PrimaryFields } from '../../cluster/program/program-status.js';
 import type { PeerState } from '../../cluster/members/peer-state.js';
 import { distantLeaderNote } from './distance.js';
 import { alarmsText, NO_ALARMS } from '../../app/time/format.js';
@@ -248,32 +249,17 @@ function keptView(
   const primary = members.find(({ id, address }) => reports.get(id)?.kept?.runs_on === address);
   const { runs_on, ...own } = own_status;
   const member = primary?.id ?? members.find(({ address }) => address === runs_on)?.id ?? null;
-  const {
-    since_ms,
-    held_back,
-    response_time,
-    starts,
-    epoch,
-    bytes,
-    unkept,
-    unreplicated,
-    exposed,
-    connections,
-    directory,
-  } = reports.get(member ?? self)?.kept ?? own;
+  const of_primary = reports.get(member ?? self)?.kept ?? own;
+  const { since_ms, starts, epoch, bytes, connections, directory } = of_primary;
   const costly = directory?.costly ?? [];
   const failover = own.failovers?.at(-1);
   return {
     ...own,
+    ...(Object.fromEntries(PRIMARY_FIELDS.map((name) => [name, of_primary[name]])) as PrimaryFields),
     since_ms,
-    held_back,
-    response_time,
     starts,
     epoch,
     bytes,
-    unkept,
-    unreplicated,
-    exposed,
     member,
     connections,
     costly,

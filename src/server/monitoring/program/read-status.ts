@@ -26,7 +26,7 @@ import {
   type Reader,
 } from '../../../common/tolerant-readers.js';
 
-const quantiles = having(
+export const quantiles = having(
   { p50_ms: maybeNumber, p99_ms: maybeNumber },
   object<HeldBack>({ p50_ms: number, p99_ms: number }),
 );
