@@ -15,7 +15,9 @@ import { ResourceMonitor, type Health } from './health.js';
 import { lane, World } from './nemesis.js';
 import type { SoakOptions } from './options.js';
 import { PROCESS_FAULTS } from './process-faults.js';
-import { periodLine, Totals } from './report.js';
+import { Report } from './report.js';
+import { runSoak, type Step, type Workload } from './runner.js';
+import { periodLine, Totals } from './totals.js';
 
 /** The bundled key-value application. */
 const KV_APP = `'${process.execPath}' '${PROJECT}dist/clients/typescript/kvapp.js'`;
@@ -56,8 +58,8 @@ export interface Period {
   readonly duplicates: number;
 }
 
-/** Alternates between periods of faults under load, and checks of the healed cluster. */
-class Soak {
+/** A key-value store whose log is audited after each period of faults. */
+class AuditedStore {
   readonly #audit = new Audit();
   readonly #unresolved: Unresolved = { abandoned: 0, lost_sessions: 0 };
   readonly #world: World;
@@ -88,10 +90,12 @@ class Soak {
     return this.#monitor.begin();
   }
 
-  async period(number: number): Promise<Period> {
+  /** Runs `action` under load, and checks the healed cluster. */
+  async period(number: number, action: Step['action']): Promise<Period> {
     Object.assign(this.#unresolved, { abandoned: 0, lost_sessions: 0 });
     const [load, steady] = this.#startLoads(number);
-    const faults = await this.#injectFaults();
+    await action();
+    const faults = this.#world.counts;
     const { leader_ms, answer_ms } = await this.#healed();
     await within(Promise.all([load.stop(), steady.stop()]), 'the outstanding responses', RESPONSE_TIMEOUT_MS);
     const acknowledged = await this.#check(load, steady);
@@ -134,7 +138,7 @@ class Soak {
   }
 
   /** Injects faults for one period. Each fault repairs itself. */
-  async #injectFaults(): Promise<ReadonlyMap<string, number>> {
+  async injectFaults(): Promise<void> {
     const { period_ms, faults_per_period } = this.options;
     this.#world.begin();
     const timer = setTimeout(() => this.#world.end(), period_ms);
@@ -150,7 +154,6 @@ class Soak {
       clearTimeout(timer);
       this.#world.end();
     }
-    return this.#world.counts;
   }
 
   /** Waits until all nodes follow one leader and a request is served. */
@@ -203,28 +206,38 @@ export async function soak(options: SoakOptions): Promise<Totals> {
   const cluster = await Cluster.started({ nodes: options.nodes, app: KV_APP, default_times: true, flags });
   const endAll = (): void => cluster.running.forEach((node) => node.process.signal('SIGKILL'));
   process.once('exit', endAll);
-  const run = new Soak(cluster, options, strace);
+  const store = new AuditedStore(cluster, options, strace);
+  const report = new Report(cluster.directory, options.print);
   const totals = new Totals();
-  try {
-    await cluster.leader();
-    await run.begin();
-    for (let number = 1; number <= options.periods; number++) {
-      const period = await run.period(number);
+  const workload: Workload = {
+    async start() {
+      await cluster.leader();
+      await store.begin();
+    },
+    async perform({ action }) {
+      const period = await store.period(totals.periods.length + 1, action);
       totals.add(period);
-      options.print(periodLine(period));
-    }
-    await run.finish();
-    run.close();
-    await cluster.release();
-    return totals;
-  } catch (error) {
-    run.close();
-    await keepEvidence(cluster, error);
-    options.print(`FAILED with seed ${options.seed}; the nodes' files and logs are in ${cluster.directory}`);
-    throw error;
-  } finally {
-    process.removeListener('exit', endAll);
-  }
+      report.print(periodLine(period));
+    },
+    async stop(has_failed) {
+      store.close();
+      await (has_failed ? keepEvidence(cluster, report.errors[0]) : cluster.release());
+      process.removeListener('exit', endAll);
+    },
+  };
+  const faults: Step = { name: 'faults', action: () => store.injectFaults() };
+  await runSoak(
+    {
+      minutes: (options.periods * options.period_ms) / 60_000,
+      workload,
+      steps: () => Array.from({ length: options.periods }, () => faults),
+      checks: [{ name: 'reading the logs again', action: () => store.finish() }],
+    },
+    report,
+  );
+  if (report.errors.length === 0) return totals;
+  report.print(`FAILED with seed ${options.seed}; the nodes' files and logs are in ${cluster.directory}`);
+  throw report.errors[0];
 }
 
 /** Stops the nodes, and keeps their files and logs. */

@@ -3,7 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { eventually, PAXOSD, PROJECT, type Program } from '../../../support/process.js';
 import type { TestNode } from '../../../support/cluster.js';
 import { must } from '../../../support/violation.js';
-import type { Report } from '../keep/report.js';
+import type { Report } from '../report.js';
 import type { World } from '../nemesis.js';
 
 const POLL_MS = 500;

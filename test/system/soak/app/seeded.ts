@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path';
 import { positiveOption, randomSeed, type SeededTest } from '../../../runner/seeded-test.js';
 import { mochaGlobalSetup } from '../../../support/environment.js';
 import { porcupineMissing } from '../../faults/support/porcupine.js';
-import { Report } from '../keep/report.js';
+import { Report } from '../report.js';
 import { soak, type Options } from './soak.js';
 
 export const test: SeededTest<Options> = {

@@ -9,12 +9,13 @@ import { SeededRandom } from '../../../support/random.js';
 import { must } from '../../../support/violation.js';
 import { checkedOperations, expectLinearizable } from '../../faults/support/history.js';
 import { Load } from '../../faults/support/load.js';
-import type { Report } from '../keep/report.js';
+import type { Report } from '../report.js';
 import { lane, World } from '../nemesis.js';
 import { PROCESS_FAULTS } from '../process-faults.js';
 import { hasStrace } from '../soak.js';
-import { compareThirds, type Reading } from '../steady/levels.js';
-import { MachineReader } from '../steady/readings.js';
+import { LeakCheck } from '../leak-check.js';
+import { MachineReader } from '../readings.js';
+import { runSoak, type IsBefore, type Step, type Workload } from '../runner.js';
 import { oneOffBackupOf, readRestored, takeOneOffBackup } from './backups.js';
 import { CallService } from './call-service.js';
 import { Operator } from './operator.js';
@@ -41,54 +42,65 @@ const FLAGS = ['--app-on', 'all', '--snapshot-log-bytes', String(1024 * 1024)];
 /** Three times the default of `--backup-every`. By then the continuous backup must have the last write. */
 const MAX_BACKUP_LAG_MS = 30_000;
 
-class Soak {
+class VersionedStore implements Workload {
   readonly #world: World;
   readonly #operator: Operator;
   readonly #traffic: Traffic;
   /** The last one reads all keys at the end of a period. */
   readonly #clients: Client[];
   readonly #continuous_backup: string;
+  readonly #leaks: LeakCheck;
+  #work_before_backup = 0;
   #periods = 0;
   #faults = 0;
   #previous_load: Load | undefined;
 
   constructor(
     private readonly cluster: Cluster,
-    service: CallService,
+    private readonly service: CallService,
+    private readonly options: Options,
     private readonly random: SeededRandom,
     private readonly report: Report,
   ) {
     this.#world = new World(cluster, hasStrace());
     this.#continuous_backup = join(cluster.directory, 'continuous-backup');
     this.#operator = new Operator(this.#world, report, this.#continuous_backup);
+    this.#leaks = new LeakCheck(report);
     this.#traffic = new Traffic(cluster, service);
     this.#clients = Array.from({ length: CHECKED_LOAD.clients + 1 }, () => cluster.client());
   }
 
-  async run({ minutes, upgradeFrom }: Options, signal: AbortSignal): Promise<void> {
-    await this.#start(upgradeFrom);
-    const began_ms = performance.now();
-    const isBefore = (share: number): boolean =>
-      !signal.aborted && performance.now() < began_ms + share * minutes * 60_000;
-
-    await this.#period('no faults', () => pause(PERIOD_MS / 2));
-    if (upgradeFrom !== undefined) {
-      await this.#period('upgrade of paxosd', () => this.#operator.upgradePaxosd());
+  async *steps(isBefore: IsBefore): AsyncIterable<Step> {
+    yield { name: 'no faults', action: () => pause(PERIOD_MS / 2) };
+    if (this.options.upgradeFrom !== undefined) {
+      yield { name: 'upgrade of paxosd', action: () => this.#operator.upgradePaxosd() };
     }
-    while (isBefore(FAULT_SHARE)) await this.#periodOfFaults();
-    const work_before_backup = Number(await read(this.#clients[0]!, 'work-done'));
-    await this.#period('one-off backup', () => takeOneOffBackup(this.cluster));
+    while (isBefore(FAULT_SHARE)) yield this.#periodOfFaults();
+    this.#work_before_backup = Number(await read(this.#clients[0]!, 'work-done'));
+    yield { name: 'one-off backup', action: () => takeOneOffBackup(this.cluster) };
     await this.#traffic.fillResponseCache();
-    await this.#checkLevels(() => isBefore(1));
-    await this.#checkBackups(work_before_backup);
-    this.report.print(`totals: ${JSON.stringify(this.#totals())}`);
+    const measured_burst = this.#measuredBurst();
+    while (isBefore(1)) yield measured_burst;
   }
 
-  endFaults(): void {
+  get checks(): Step[] {
+    return [
+      this.#leaks,
+      { name: 'restoring the backups', action: () => this.#checkBackups() },
+      { name: 'the totals', action: () => this.report.print(`totals: ${JSON.stringify(this.#totals())}`) },
+    ];
+  }
+
+  /** After a violation, the nodes' files remain. Their logs are saved in any case. */
+  async stop(has_failed: boolean): Promise<void> {
     this.#world.end();
+    for (const node of this.cluster.nodes) this.report.append(`${node.port}.log`, node.output);
+    await this.cluster.release({ keeping_files: has_failed });
+    this.service.close();
   }
 
-  async #start(upgrade_from: string | undefined): Promise<void> {
+  async start(): Promise<void> {
+    const upgrade_from = this.options.upgradeFrom;
     await mkdir(this.#continuous_backup);
     for (const node of this.cluster.nodes) {
       if (upgrade_from !== undefined) node.script = join(upgrade_from, 'dist/src/cli/paxosd.js');
@@ -99,7 +111,7 @@ class Soak {
   }
 
   /** Runs `action` under load, and then checks the healed cluster. */
-  async #period(name: string, action: () => Promise<unknown>): Promise<void> {
+  async perform({ name, action }: Step): Promise<void> {
     const number = ++this.#periods;
     this.report.print(`period ${number}: ${name}`);
     const load = new Load({
@@ -131,7 +143,7 @@ class Soak {
     this.report.print(`  ${load.acknowledged.length} checked responses, load average ${loadavg()[0]}`);
   }
 
-  async #periodOfFaults(): Promise<void> {
+  #periodOfFaults(): Step {
     const { random } = this;
     const actions = new Map([['faults', () => this.#injectFaults()]]);
     if (random.chance(BURST_PROBABILITY)) actions.set('burst', () => this.#traffic.burst());
@@ -141,7 +153,7 @@ class Soak {
       actions.set(name, () => this.#operator.upgradeApplication(is_installed_first));
     }
     const runAll = (): Promise<unknown> => Promise.all([...actions.values()].map((action) => action()));
-    await this.#period([...actions.keys()].join(', '), runAll);
+    return { name: [...actions.keys()].join(', '), action: runAll };
   }
 
   async #injectFaults(): Promise<void> {
@@ -153,33 +165,27 @@ class Soak {
     this.report.print(`  ${JSON.stringify(Object.fromEntries(this.#world.counts))}`);
   }
 
-  /** Runs equal periods with a burst each, and compares the resources. */
-  async #checkLevels(hasTime: () => boolean): Promise<void> {
+  /** Repeating this step yields readings under an equal load. */
+  #measuredBurst(): Step {
     const readers = this.cluster.nodes.map(
       ({ name, process, directory }) => new MachineReader(name, process.pid, [directory]),
     );
-    const readings: Reading[] = [];
     const measure = async (): Promise<void> => {
       for (let i = 0; i < READINGS_PER_PERIOD; i++) {
         await pause(PERIOD_MS / READINGS_PER_PERIOD);
-        readings.push((await Promise.all(readers.map((reader) => reader.read()))).flat());
-        this.report.append('readings.jsonl', `${JSON.stringify(readings.at(-1))}\n`);
+        await this.#leaks.read(readers);
       }
     };
-    while (hasTime()) await this.#period('burst', () => Promise.all([this.#traffic.burst(), measure()]));
-    for (const { text, is_level } of compareThirds(readings)) {
-      if (is_level) this.report.print(text);
-      else this.report.violation(text);
-    }
+    return { name: 'burst', action: () => Promise.all([this.#traffic.burst(), measure()]) };
   }
 
-  async #checkBackups(work_before_backup: number): Promise<void> {
+  async #checkBackups(): Promise<void> {
     const { cluster } = this;
     const digest = await read(this.#clients[0]!, 'digest');
     await pause(MAX_BACKUP_LAG_MS);
     await Promise.all(cluster.nodes.map((node) => node.kill()));
     const one_off = await readRestored(cluster, oneOffBackupOf(cluster), this.#operator.release);
-    must(one_off.work_done >= work_before_backup, 'the one-off backup lacks acknowledged work');
+    must(one_off.work_done >= this.#work_before_backup, 'the one-off backup lacks acknowledged work');
     const continuous = await readRestored(cluster, this.#continuous_backup, this.#operator.release);
     must(continuous.digest === digest, 'the continuous backup has another state than the cluster');
     this.report.print('both backups are complete');
@@ -199,7 +205,6 @@ class Soak {
   }
 }
 
-/** After a violation, the nodes' files remain. Their logs are saved in any case. */
 export async function soak(
   options: Options,
   seed: number,
@@ -212,10 +217,7 @@ export async function soak(
   const endAll = (): void => cluster.running.forEach((node) => node.process.signal('SIGKILL'));
   process.once('exit', endAll);
   report.print(`logs are in ${report.directory}, and data in ${cluster.directory}`);
-  const run = new Soak(cluster, service, new SeededRandom(seed), report);
-  await report.attempt('the run', () => run.run(options, signal));
-  run.endFaults();
-  for (const node of cluster.nodes) report.append(`${node.port}.log`, node.output);
-  await cluster.release({ keeping_files: report.violations.length > 0 });
-  service.close();
+  const workload = new VersionedStore(cluster, service, options, new SeededRandom(seed), report);
+  const steps = (isBefore: IsBefore): AsyncIterable<Step> => workload.steps(isBefore);
+  await runSoak({ minutes: options.minutes, workload, steps, checks: workload.checks }, report, signal);
 }

@@ -13,7 +13,7 @@ import type { Cluster } from '../../../support/cluster.js';
 import { eventually, PAXOSD, paxosd, runToEnd } from '../../../support/process.js';
 import { byRole, ProgramMachine, type Machines } from '../../../support/program-machine.js';
 import { WORKLOADS, type Options } from './options.js';
-import type { Report } from './report.js';
+import type { Report } from '../report.js';
 import type { Workload } from './workload.js';
 
 /** As in `docs/deploy/paxosd@.service`, which does not restart a node after these exit codes. */

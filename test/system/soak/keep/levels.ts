@@ -1,5 +1,6 @@
 /** Decides whether the resources have stayed level between the fault-free periods at both ends of a run. */
 import { figure, median } from '../../../../bench/stats.js';
+import type { Comparison } from '../report.js';
 import type { Resource, Sample } from './monitor.js';
 
 /** The factor by which a figure may grow. Heaps and the disk usage vary by less without a leak. */
@@ -11,11 +12,6 @@ const MAX_SLOWDOWN = 2;
 /** The primary needs the most, and may be another machine at the end. */
 function highest(resource: Resource): (sample: Sample) => number {
   return ({ machines }) => Math.max(...machines.map((usage) => usage[resource]));
-}
-
-export interface Comparison {
-  readonly text: string;
-  readonly is_level: boolean;
 }
 
 export function compareLevels(first: readonly Sample[], last: readonly Sample[]): Comparison[] {

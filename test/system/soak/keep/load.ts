@@ -2,7 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { HttpClient } from '../../faults/support/program-cluster.js';
 import { eventually } from '../../../support/process.js';
-import type { Report } from './report.js';
+import type { Report } from '../report.js';
 import { streamsOf, type Stream, type Workload } from './workload.js';
 
 const RETRY_DELAY_MS = 100;

@@ -6,7 +6,7 @@ import { figure, quantile } from '../../../../bench/stats.js';
 import { openFilesOf } from '../../../../src/process/processes.js';
 import type { Machine } from './deployment.js';
 import type { Load } from './load.js';
-import type { Report } from './report.js';
+import type { Report } from '../report.js';
 
 /** The disk usage rises and falls between snapshots, so a sample has the peak of several readings. */
 const READING_INTERVAL_MS = 5_000;

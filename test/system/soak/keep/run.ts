@@ -7,6 +7,8 @@ import { commit } from '../../simulator/commit.js';
 import { mochaGlobalSetup } from '../../../support/environment.js';
 import { byRole } from '../../../support/program-machine.js';
 import { SeededRandom } from '../../../support/random.js';
+import { Report } from '../report.js';
+import { runSoak, type IsBefore, type Step } from '../runner.js';
 import { expectEqualReplicas, expectRestorable } from './audit.js';
 import { Deployment } from './deployment.js';
 import { faultGroups, type Fault } from './faults.js';
@@ -14,7 +16,6 @@ import { compareLevels } from './levels.js';
 import { Load } from './load.js';
 import { Monitor, type Sample } from './monitor.js';
 import type { Options } from './options.js';
-import { Report } from './report.js';
 
 /** The end of each phase, as a share of the run. The rest is fault-free, like the baseline. */
 const PHASE_ENDS = { old_release: 0.03, warm_up: 0.08, baseline: 0.17, faults: 0.9 };
@@ -36,25 +37,29 @@ const random = new SeededRandom(options.seed);
 const report = new Report(tmpdir());
 report.print(`commit ${commit()}, ${JSON.stringify(options)}; logs and samples are in ${report.directory}`);
 mochaGlobalSetup();
-process.stdin.resume();
+const interruption = new AbortController();
+process.stdin.once('end', () => interruption.abort()).resume();
 
 const deployment = await Deployment.start(options, report);
 const urls = deployment.machines.map(({ url }) => url);
 const load = new Load(deployment.workload, urls, report);
 const monitor = new Monitor(deployment.machines, load, report);
-const began_ms = performance.now();
+const one_off_backup = join(deployment.all.directory, 'one-off-backup');
 let fault_count = 0;
 
-function isBefore(share: number): boolean {
-  return !process.stdin.readableEnded && performance.now() < began_ms + share * options.minutes * 60_000;
-}
+/** What the steps record for the checks. */
+const recorded = {
+  baseline: [] as Sample[],
+  end: [] as Sample[],
+  before_backup: structuredClone(load.streams),
+};
 
 function seconds(duration_ms: number): string {
   return `${(duration_ms / 1_000).toFixed(1)} s`;
 }
 
 /** Runs a step under load, and checks the outage during it. */
-async function step(name: string, action: () => Promise<void>): Promise<void> {
+async function perform({ name, action }: Step): Promise<void> {
   const step_began_ms = performance.now();
   await report.attempt(name, action);
   const outage_ms = load.takeOutage_ms();
@@ -63,13 +68,14 @@ async function step(name: string, action: () => Promise<void>): Promise<void> {
   else report.print(text);
 }
 
-/** Returns the samples whose whole minute was in the period. */
-async function runWithoutFaults(until: number): Promise<Sample[]> {
-  const first = monitor.samples.length + 1;
-  await step('no faults', async () => {
-    while (isBefore(until)) await pause(1_000);
-  });
-  return monitor.samples.slice(first);
+/** A step that lasts while `hasTime`. It adds the samples whose whole minute was in that time to `samples`. */
+function withoutFaults(hasTime: () => boolean, samples: Sample[] = []): Step {
+  const action = async (): Promise<void> => {
+    const first = monitor.samples.length + 1;
+    while (hasTime()) await pause(1_000);
+    samples.push(...monitor.samples.slice(first));
+  };
+  return { name: 'no faults', action };
 }
 
 async function pauseAndAudit(): Promise<void> {
@@ -103,7 +109,7 @@ async function inject({ name, role, is_fatal, is_brief, begin }: Fault): Promise
 }
 
 /** Injects every fault of a group once, in random order, before it repeats any. */
-async function runFaults(): Promise<void> {
+async function* faults(isBefore: IsBefore): AsyncIterable<Step> {
   const groups = faultGroups(options.faults);
   const share = (PHASE_ENDS.faults - PHASE_ENDS.baseline) / groups.length;
   for (const [i, group] of groups.entries()) {
@@ -112,7 +118,7 @@ async function runFaults(): Promise<void> {
       if (remaining.length === 0) remaining.push(...group);
       const fault = remaining.splice(random.below(remaining.length), 1)[0]!;
       fault_count++;
-      await step(fault.name, () => inject(fault));
+      yield { name: fault.name, action: () => inject(fault) };
       if (fault_count % FAULTS_PER_AUDIT !== 0) continue;
       await pauseAndAudit();
       load.resume();
@@ -120,59 +126,73 @@ async function runFaults(): Promise<void> {
   }
 }
 
-function checkLevels(first: readonly Sample[], last: readonly Sample[]): void {
-  if (first.length === 0 || last.length === 0) {
+async function takeOneOffBackup(): Promise<void> {
+  recorded.before_backup = structuredClone(load.streams);
+  const [, follower] = await byRole(deployment.machines);
+  await deployment.command(follower, 'backup', one_off_backup, '--ask', follower.node.name);
+}
+
+async function* steps(isBefore: IsBefore): AsyncIterable<Step> {
+  if (options.upgradeFrom !== undefined) {
+    yield withoutFaults(() => isBefore(PHASE_ENDS.old_release));
+    yield { name: 'the rolling upgrade', action: () => deployment.rollingRestart() };
+    await pauseAndAudit();
+    load.resume();
+  }
+  yield withoutFaults(() => isBefore(PHASE_ENDS.warm_up));
+  yield withoutFaults(() => isBefore(PHASE_ENDS.baseline), recorded.baseline);
+  yield* faults(isBefore);
+  yield { name: 'a one-off backup', action: takeOneOffBackup };
+  yield withoutFaults(() => isBefore(1), recorded.end);
+}
+
+function checkLevels(): void {
+  monitor.stop();
+  if (recorded.baseline.length === 0 || recorded.end.length === 0) {
     report.print('skipped: the comparison of resources, which needs a fault-free minute at both ends');
     return;
   }
-  for (const { text, is_level } of compareLevels(first, last)) {
-    if (is_level) report.print(text);
-    else report.violation(text);
-  }
+  report.compare(compareLevels(recorded.baseline, recorded.end));
 }
 
-if (options.upgradeFrom !== undefined) {
-  await runWithoutFaults(PHASE_ENDS.old_release);
-  await step('the rolling upgrade', () => deployment.rollingRestart());
+async function auditAndStop(): Promise<void> {
   await pauseAndAudit();
-  load.resume();
+  await pause(MAX_BACKUP_LAG_MS);
+  await deployment.stop();
 }
-await runWithoutFaults(PHASE_ENDS.warm_up);
-const baseline = await runWithoutFaults(PHASE_ENDS.baseline);
-await runFaults();
 
-const one_off_backup = join(deployment.all.directory, 'one-off-backup');
-const before_backup = structuredClone(load.streams);
-await step('a one-off backup', async () => {
-  const [, follower] = await byRole(deployment.machines);
-  await deployment.command(follower, 'backup', one_off_backup, '--ask', follower.node.name);
-});
-checkLevels(baseline, await runWithoutFaults(1));
-monitor.stop();
-
-await pauseAndAudit();
-await pause(MAX_BACKUP_LAG_MS);
-await deployment.stop();
-for (const [backup, streams] of [
-  [one_off_backup, before_backup],
-  [deployment.backup_directory, load.streams],
-] as const) {
-  await report.attempt(`restoring ${backup}`, async () => {
-    await expectRestorable(deployment, backup, streams);
+function restoring(backup: string, streamsInBackup: () => Load['streams']): Step {
+  const action = async (): Promise<void> => {
+    await expectRestorable(deployment, backup, streamsInBackup());
     report.print(`restored ${backup} with all acknowledged writes`);
-  });
+  };
+  return { name: `restoring ${backup}`, action };
 }
 
-const counts = {
-  ...Object.fromEntries(load.totals()),
-  retries: load.retries,
-  faults: fault_count,
-  program_starts: deployment.countLogged('keep-runs'),
-  snapshots: deployment.countLogged('snapshot'),
-  snapshot_transfers: deployment.countLogged('snapshot-received'),
-};
-report.print(`totals: ${JSON.stringify(counts)}`);
-report.print([`${report.violations.length} violations`, ...report.violations].join('\n  '));
-// A failed run retains its volumes and backups.
-if (report.violations.length === 0) await deployment.all.release();
+/** A failed run retains its volumes and backups. */
+async function stop(has_failed: boolean): Promise<void> {
+  const counts = {
+    ...Object.fromEntries(load.totals()),
+    retries: load.retries,
+    faults: fault_count,
+    program_starts: deployment.countLogged('keep-runs'),
+    snapshots: deployment.countLogged('snapshot'),
+    snapshot_transfers: deployment.countLogged('snapshot-received'),
+  };
+  report.print(`totals: ${JSON.stringify(counts)}`);
+  report.print([`${report.violations.length} violations`, ...report.violations].join('\n  '));
+  if (!has_failed) await deployment.all.release();
+}
+
+const checks = [
+  { name: 'the comparison of resources', action: checkLevels },
+  { name: 'the last audit', action: auditAndStop },
+  restoring(one_off_backup, () => recorded.before_backup),
+  restoring(deployment.backup_directory, () => load.streams),
+];
+await runSoak(
+  { minutes: options.minutes, workload: { perform, stop }, steps, checks },
+  report,
+  interruption.signal,
+);
 process.exit(report.violations.length === 0 ? 0 : 1);

@@ -13,10 +13,17 @@ import { Cluster } from '../../../support/cluster.js';
 import { testToken } from '../../../support/keyed.js';
 import { Minio, S3_ENV } from '../../../support/minio.js';
 import { Violation } from '../../../support/violation.js';
-import type { Report } from '../keep/report.js';
-import { compareThirds, type Reading } from './levels.js';
-import { MachineReader } from './readings.js';
+import type { Report } from '../report.js';
+import { LeakCheck } from '../leak-check.js';
+import { MachineReader } from '../readings.js';
+import { runSoak, type IsBefore, type Step, type Workload } from '../runner.js';
 import { application, database, directory, type Service, type Writer } from './services.js';
+
+export interface Mode {
+  /** Two nodes get a tiebreaker. */
+  readonly nodes: number;
+  readonly install: (cluster: Cluster) => Service | Promise<Service>;
+}
 
 export const MODES = {
   app: { nodes: 3, install: application },
@@ -26,41 +33,33 @@ export const MODES = {
 };
 
 export interface Options {
-  readonly mode: keyof typeof MODES;
+  readonly mode: Mode;
+  readonly reading_interval_ms: number;
   readonly minutes: number;
   readonly rate: number;
 }
 
 const CLIENTS = 12;
-const READING_INTERVAL_MS = 10_000;
 const SNAPSHOT_FLAGS = ['--snapshot-log-bytes', String(2 ** 20)];
 const MONITORED_ROUTES = ['/metrics', '/status', '/cluster', '/readyz'];
 
 export async function runSteadyLoad(
   options: Options,
   report: Report,
-  interruption: AbortSignal,
+  interruption?: AbortSignal,
 ): Promise<void> {
-  useClusterKey(report.directory);
-  const { nodes, install } = MODES[options.mode];
+  const { nodes } = options.mode;
   const cluster = await Cluster.create({ nodes, default_times: true, flags: SNAPSHOT_FLAGS, env: S3_ENV });
-  let minio: Minio | undefined;
-  try {
-    if (options.mode === 'pair') minio = await Minio.start();
-    const service = await install(cluster);
-    const backup = backupFlags(cluster, minio);
-    await Promise.all(service.machines.map(({ node, flags }) => node.start(...flags, ...backup)));
-    for (const node of cluster.nodes) await node.until('readiness', ({ ready }) => ready);
-    await new SteadyRun(service, options, report, interruption).run();
-  } finally {
-    report.append('nodes.log', cluster.output);
-    await cluster.release();
-    await minio?.stop();
-  }
+  const workload = new SteadyLoad(cluster, options, report);
+  const steps = (isBefore: IsBefore): Step[] => [
+    { name: 'no faults', action: () => workload.monitor(() => isBefore(1)) },
+  ];
+  const checks = [workload.leaks, { name: 'the snapshots', action: () => workload.checkSnapshots() }];
+  await runSoak({ minutes: options.minutes, workload, steps, checks }, report, interruption);
 }
 
 /** The nodes and clients that start from now on have a key, as the manual recommends. */
-function useClusterKey(parent: string): void {
+export function useClusterKey(parent: string): void {
   const key = newKeyLine();
   const client = credentialsFile(parseKeyring(key, 'the key'), {
     name: 'steady',
@@ -81,36 +80,77 @@ function backupFlags(cluster: Cluster, minio: Minio | undefined): string[] {
   return ['--backup-to', path];
 }
 
-class SteadyRun {
-  readonly #began_ms = performance.now();
+class SteadyLoad implements Workload {
+  readonly leaks: LeakCheck;
+  #service: Service | undefined;
+  #minio: Minio | undefined;
   #writes = 0;
   #retries = 0;
 
   constructor(
-    private readonly service: Service,
+    private readonly cluster: Cluster,
     private readonly options: Options,
     private readonly report: Report,
-    private readonly interruption: AbortSignal,
-  ) {}
-
-  #isRunning(): boolean {
-    return !this.interruption.aborted && performance.now() < this.#began_ms + this.options.minutes * 60_000;
+  ) {
+    this.leaks = new LeakCheck(report);
   }
 
-  async run(): Promise<void> {
-    const clients = Array.from({ length: CLIENTS }, (_, number) => this.#load(this.service.writer(number)));
-    const [readings] = await Promise.all([this.#monitor(), ...clients]);
-    for (const { text, is_level } of compareThirds(readings)) {
-      if (is_level) this.report.print(text);
-      else this.report.violation(text);
+  async start(): Promise<void> {
+    const { nodes, install } = this.options.mode;
+    if (nodes === 2) this.#minio = await Minio.start();
+    this.#service = await install(this.cluster);
+    const backup = backupFlags(this.cluster, this.#minio);
+    await Promise.all(this.#service.machines.map(({ node, flags }) => node.start(...flags, ...backup)));
+    for (const node of this.cluster.nodes) await node.until('readiness', ({ ready }) => ready);
+  }
+
+  async perform({ action }: Step): Promise<void> {
+    const end = new AbortController();
+    const clients = Array.from({ length: CLIENTS }, (_, number) =>
+      this.#load(this.#service!.writer(number), end.signal),
+    );
+    try {
+      await action();
+    } finally {
+      end.abort();
+      await Promise.all(clients);
     }
-    const snapshots = this.service.machines.flatMap(({ node }) => node.process.log('snapshot')).length;
+  }
+
+  async stop(): Promise<void> {
+    this.report.append('nodes.log', this.cluster.output);
+    await this.cluster.release();
+    await this.#minio?.stop();
+  }
+
+  async monitor(hasTime: () => boolean): Promise<void> {
+    const { reading_interval_ms } = this.options;
+    const { machines } = this.#service!;
+    const readers = machines.map(
+      ({ node, directories }, i) => new MachineReader(`node ${i}`, node.process.pid, directories),
+    );
+    while (hasTime()) {
+      const writes_before = this.#writes;
+      await pause(reading_interval_ms);
+      // A cluster that does not serve would level off too.
+      if (hasTime() && this.#writes === writes_before) {
+        this.report.violation(`no write was acknowledged for ${reading_interval_ms} ms`);
+      }
+      for (const { node } of machines) {
+        for (const route of MONITORED_ROUTES) await node.request(route, { token: testToken() });
+      }
+      await this.leaks.read(readers, { writes: this.#writes });
+    }
+  }
+
+  checkSnapshots(): void {
+    const snapshots = this.cluster.nodes.flatMap((node) => node.process.log('snapshot')).length;
     this.report.print(`${this.#writes} writes, ${this.#retries} retries, ${snapshots} snapshots`);
     if (snapshots < this.options.minutes) this.report.violation('fewer than one snapshot a minute');
   }
 
-  async #load(writer: Writer): Promise<void> {
-    while (this.#isRunning()) {
+  async #load(writer: Writer, end: AbortSignal): Promise<void> {
+    while (!end.aborted) {
       const interval = pause((1_000 * CLIENTS) / this.options.rate);
       try {
         await writer.write();
@@ -123,28 +163,5 @@ class SteadyRun {
       await interval;
     }
     writer.close?.();
-  }
-
-  async #monitor(): Promise<Reading[]> {
-    const { machines } = this.service;
-    const readers = machines.map(
-      ({ node, directories }, i) => new MachineReader(`node ${i}`, node.process.pid, directories),
-    );
-    const readings: Reading[] = [];
-    while (this.#isRunning()) {
-      const writes_before = this.#writes;
-      await pause(READING_INTERVAL_MS);
-      // A cluster that does not serve would level off too.
-      if (this.#isRunning() && this.#writes === writes_before) {
-        this.report.violation(`no write was acknowledged for ${READING_INTERVAL_MS} ms`);
-      }
-      for (const { node } of machines) {
-        for (const route of MONITORED_ROUTES) await node.request(route, { token: testToken() });
-      }
-      const reading = (await Promise.all(readers.map((reader) => reader.read()))).flat();
-      readings.push(reading);
-      this.report.append('readings.jsonl', `${JSON.stringify({ writes: this.#writes, reading })}\n`);
-    }
-    return readings;
   }
 }

@@ -4,8 +4,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { NO_SEEDS, positiveOption, type SeededTest } from '../../../runner/seeded-test.js';
 import { mochaGlobalSetup } from '../../../support/environment.js';
-import { Report } from '../keep/report.js';
-import { MODES, runSteadyLoad, type Options } from './run.js';
+import { Report } from '../report.js';
+import { MODES, runSteadyLoad, useClusterKey } from './run.js';
+
+interface Options {
+  readonly mode: keyof typeof MODES;
+  readonly minutes: number;
+  readonly rate: number;
+}
+
+const READING_INTERVAL_MS = 10_000;
 
 export const test: SeededTest<Options> = {
   options: [
@@ -19,7 +27,9 @@ export const test: SeededTest<Options> = {
     mochaGlobalSetup();
     const report = new Report(mkdtempSync(join(tmpdir(), 'paxosd-steady-')));
     report.print(`${JSON.stringify(options)}; logs and readings are in ${report.directory}`);
-    await report.attempt('the run', () => runSteadyLoad(options, report, seeds.catchSignals()));
+    useClusterKey(report.directory);
+    const plan = { ...options, mode: MODES[options.mode], reading_interval_ms: READING_INTERVAL_MS };
+    await runSteadyLoad(plan, report, seeds.catchSignals());
     seeds.failures.push(...report.violations);
   },
 };

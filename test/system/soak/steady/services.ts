@@ -24,8 +24,10 @@ export interface Writer {
 const RECORDS = { clients: 1, retained: 20, max_bytes: 5_000, pause_ms: 0 };
 const VALUE_BYTES = 2_000;
 
-export function application(cluster: Cluster): Service {
-  const flags = ['--app', join(PROJECT, 'dist/clients/typescript/kvapp.js'), '--app-on', 'all'];
+const KV_APP = join(PROJECT, 'dist/clients/typescript/kvapp.js');
+
+export function application(cluster: Cluster, command = KV_APP): Service {
+  const flags = ['--app', command, '--app-on', 'all'];
   return {
     machines: cluster.nodes.map((node) => ({ node, flags, directories: [node.directory] })),
     writer: (number) => new KeyWriter(cluster.servers, number),

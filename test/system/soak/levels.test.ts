@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { compareThirds, type Measurement } from './levels.js';
 
-describe('the resource check of the steady load test', () => {
+describe('the comparison of resources in a soak test', () => {
   /** An undefined value is a reading without the process. */
   function failures(resource: Measurement['resource'], values: (number | undefined)[]): string[] {
     const readings = values.map((value) =>

@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
-import { anonymous_rss_bytes, descendants } from '../../../../bench/proc.js';
-import { openFilesOf, processInfo } from '../../../../src/process/processes.js';
-import { firstGroup } from '../../../support/patterns.js';
-import { runToEnd } from '../../../support/process.js';
+import { anonymous_rss_bytes, descendants } from '../../../bench/proc.js';
+import { openFilesOf, processInfo } from '../../../src/process/processes.js';
+import { firstGroup } from '../../support/patterns.js';
+import { runToEnd } from '../../support/process.js';
 import type { Measurement } from './levels.js';
 
 /** The script that verifies a backup. It exits when it has finished, which is not a restart. */

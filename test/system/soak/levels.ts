@@ -1,6 +1,6 @@
 /** Decides whether each resource has levelled off, from readings at equal intervals over a whole run. */
-import { figure, median } from '../../../../bench/stats.js';
-import type { Comparison } from '../keep/levels.js';
+import { figure, median } from '../../../bench/stats.js';
+import type { Comparison } from './report.js';
 
 /**
  * The permitted growth of each resource: a factor and an amount on top. Heaps grow in steps, clients hold a varying
