@@ -9,7 +9,7 @@ interface Contents {
 }
 
 /**
- * The database of an application that follows "Storing state in a database" in docs/guides/applications.md. It
+ * The database of an application that follows "Resuming from an entry" in docs/reference/applications.md. It
  * belongs to the machine, so it outlives the application's process and the node.
  */
 export class Database {

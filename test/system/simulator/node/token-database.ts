@@ -25,9 +25,6 @@ const GARBAGE = '1 1';
 const REMEMBERED_COMMITS = 6;
 const REMEMBERED_ENTRIES = 16;
 
-/** By this time the cluster has a snapshot, without which a replaced database needs an operator. */
-const FIRST_FAULT_MS = 2_500;
-
 /**
  * The database of an application whose commits the node chooses (spec.md, "Checkpoints"), together with the
  * part of the SDK that stores the tokens. It belongs to the machine, and a new process sees only its commits.
@@ -63,8 +60,9 @@ export class TokenDatabase {
   }
 
   #suffers(fault: string, probability = 0): boolean {
-    const { calm, schedule, random, counters } = this.world;
-    const is_hit = !calm && schedule.now_ms > FIRST_FAULT_MS && random.chance(probability);
+    const { calm, random, counters } = this.world;
+    // In a cluster without a snapshot, only an operator can replace a database.
+    const is_hit = !calm && counters.get('snapshots made') > 0 && random.chance(probability);
     if (is_hit) counters.add(`fault: ${fault}`);
     return is_hit;
   }
