@@ -1,5 +1,5 @@
 import { memberId } from '../../src/core/types/ids.js';
-import type { Member, MemberList, Membership } from '../../src/core/types/membership.js';
+import type { Member, ConfiguredMembers, Membership } from '../../src/core/types/membership.js';
 import { addresses } from './make.js';
 import type { SeededRandom } from './random.js';
 
@@ -11,7 +11,7 @@ export function anyChange(
   random: SeededRandom,
   { next, members }: Membership,
   started: (id: number) => boolean,
-): MemberList {
+): ConfiguredMembers {
   const voters = members.filter(({ role }) => role === 'voter');
   const joining = members.filter(({ role, id }) => role === 'joining' && started(id));
   // The next change of voters drops removed members from the list.

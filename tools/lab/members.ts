@@ -4,7 +4,7 @@ import {
   firstMembers,
   indexOf,
   type Member,
-  type MemberList,
+  type ConfiguredMembers,
   type Membership,
 } from '../../src/core/types/membership.js';
 import { addressOf } from './make.js';
@@ -24,7 +24,7 @@ export function beginWith(agents: readonly Address[], voters: readonly number[])
 export function listFrom(
   { members, next }: Membership,
   roles: Readonly<Partial<Record<Member['role'] | 'voters', string>>>,
-): MemberList {
+): ConfiguredMembers {
   const { voters = '', ...others } = roles;
   const wanted = Object.entries({ voter: voters, ...others }).flatMap(([role, agents]) =>
     agents.split(',').map((agent) => [idOfAgent(agentIndex(Number(agent))), role as Member['role']] as const),

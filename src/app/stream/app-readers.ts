@@ -25,7 +25,7 @@ import type { Resumption } from './committer.js';
 import { LogStream } from './log-stream.js';
 import type { CatchUpThrottle } from '../../net/log/catch-up-throttle.js';
 import type { PendingActions } from './pending-actions.js';
-import { RegisteredApp, type AppState, type ReaderCallbacks } from './registered-app.js';
+import { RegisteredApp, type AppStreamPosition, type ReaderCallbacks } from './registered-app.js';
 import {
   NEWEST_SNAPSHOT,
   refusalOf,
@@ -100,7 +100,7 @@ export class LogReaders {
   }
 
   /** Undefined while no application is registered. */
-  get app(): AppState | undefined {
+  get app(): AppStreamPosition | undefined {
     return this.#app?.state;
   }
 

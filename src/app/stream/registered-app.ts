@@ -48,7 +48,7 @@ export interface ReaderCallbacks {
 }
 
 /** The progress of the registered application. */
-export interface AppState {
+export interface AppStreamPosition {
   readonly id: ConnectionId;
   readonly next: Entry;
   /** No response is outstanding for any entry below this. */
@@ -151,7 +151,7 @@ export class RegisteredApp {
     return this.#reads;
   }
 
-  get state(): AppState {
+  get state(): AppStreamPosition {
     const { next, first_unanswered: done = next, unanswered } = this.#bookkeeping;
     const saves = this.#options.message.saves === true && { saves: { busy: this.files.busy } };
     const { hanging, wait } = this.#watch;

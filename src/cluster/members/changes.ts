@@ -27,7 +27,12 @@ import { FORMAT, formatAfterSnapshot } from '../../core/types/configuration.js';
 import { idOfAgent, memberId, type AgentIndex } from '../../core/types/ids.js';
 import type { Event } from '../../core/types/event.js';
 import { MAX_AGENTS } from '../../core/types/limits.js';
-import { indexOf, type Member, type MemberList, type Membership } from '../../core/types/membership.js';
+import {
+  indexOf,
+  type Member,
+  type ConfiguredMembers,
+  type Membership,
+} from '../../core/types/membership.js';
 import type { AgentState } from '../../core/state/state.js';
 import { isWildcard, isLoopback } from '../../net/common/hosts.js';
 import { quorumSize } from '../../core/types/quorum.js';
@@ -42,8 +47,8 @@ import {
   votersOf,
   whyNotWithout,
   withJournals,
-  type Condition,
-  type Conditions,
+  type MemberHealth,
+  type HealthLookup,
   type Step,
 } from './plan.js';
 import { list } from '../../common/english-list.js';
@@ -122,7 +127,7 @@ export class MembershipChanges {
     return term.electorate.generation === generation && term.configures <= no;
   }
 
-  readonly #conditionOf = (member: Member): Condition => {
+  readonly #healthOf = (member: Member): MemberHealth => {
     const { state, peers, journal } = this.#options;
     const index = indexOf(member);
     if (index === state.config.self) return { answers: true, journal };
@@ -163,18 +168,18 @@ export class MembershipChanges {
    * Counts only members that have sent a message after `since_ms`. `is_present` alone stays true for a while
    * after a crash.
    */
-  #activeSince(since_ms: number): Conditions {
+  #activeSince(since_ms: number): HealthLookup {
     const { state, peers, now_ms } = this.#options;
     return (member) => {
-      const condition = this.#conditionOf(member);
+      const condition = this.#healthOf(member);
       if (indexOf(member) === state.config.self) return condition;
       const { idle_ms = Infinity } = peers.peerState(indexOf(member));
       return { ...condition, answers: condition.answers && idle_ms < now_ms() - since_ms };
     };
   }
 
-  #step(conditions = this.#conditionOf): Step | undefined {
-    return nextStep(this.#membership, idOfAgent(this.#options.state.config.self), conditions);
+  #step(healthOf = this.#healthOf): Step | undefined {
+    return nextStep(this.#membership, idOfAgent(this.#options.state.config.self), healthOf);
   }
 
   /** Describes the change in progress, if any. */
@@ -234,7 +239,7 @@ export class MembershipChanges {
     }
   }
 
-  #log(members: MemberList): void {
+  #log(members: ConfiguredMembers): void {
     const { state, driver, randomHex, now_ms } = this.#options;
     // Votes for this change prove that their senders are alive for the next step.
     this.#liveness_check = { no: this.#membership.no + 1, since_ms: now_ms() };
@@ -265,7 +270,7 @@ export class MembershipChanges {
    */
   async #commit(
     before: Membership,
-    members: MemberList,
+    members: ConfiguredMembers,
     retry: (deadline_ms: number) => Promise<ChangeResult>,
     deadline_ms = this.#options.now_ms() + this.#options.state.config.request_timeout_ms,
   ): Promise<ChangeResult | undefined> {
@@ -312,7 +317,7 @@ export class MembershipChanges {
       if (member.id !== instead?.id) return member;
       return member.role === 'voter' ? { ...member, leaving: next } : [];
     });
-    const added = { next: next + 1, members: [...withJournals(others, this.#conditionOf), fresh] };
+    const added = { next: next + 1, members: [...withJournals(others, this.#healthOf), fresh] };
     const retry = (until_ms: number): Promise<ChangeResult> => this.add(address, role, instead, until_ms);
     const failure = await this.#commit(before, added, retry, deadline_ms);
     return failure ?? { ok: true, member: next };
@@ -420,8 +425,8 @@ export class MembershipChanges {
   /** Checks that a quorum of the remaining voters is alive before a voter is removed. */
   async #whyNeeded(member: Member): Promise<string | undefined> {
     if (member.role !== 'voter' || member.leaving === true) return undefined;
-    const conditions = this.#activeSince(this.#options.now_ms());
-    const why = (): string | undefined => whyNotWithout(this.#membership, member, conditions);
+    const healthOf = this.#activeSince(this.#options.now_ms());
+    const why = (): string | undefined => whyNotWithout(this.#membership, member, healthOf);
     return (await this.#waitFor(() => why() === undefined, LIVENESS_CHECK_MS)) ? undefined : why();
   }
 
@@ -468,9 +473,9 @@ export class MembershipChanges {
   async #whyNoQuorumWithout(member: Member): Promise<string | undefined> {
     const voters = votersOf(this.#membership);
     if (member.role !== 'voter' || voters.length === 1) return undefined;
-    const conditions = this.#activeSince(this.#options.now_ms());
+    const healthOf = this.#activeSince(this.#options.now_ms());
     const answering = (): number =>
-      voters.filter((one) => one.id !== member.id && conditions(one).answers).length;
+      voters.filter((one) => one.id !== member.id && healthOf(one).answers).length;
     const enough = quorumSize(voters.length);
     if (await this.#waitFor(() => answering() >= enough, LIVENESS_CHECK_MS)) return undefined;
     return (

@@ -12,7 +12,7 @@
  *     OwnPace             determines whether this node is slow
  *     MembershipPoller    asks unreachable members over TCP whether the membership has changed
  *
- * `#onBeat` drives them once per greeting interval. `statusOf` combines their findings into one `PeerStatus`
+ * `#onBeat` drives them once per greeting interval. `statusOf` combines their findings into one `PeerReachability`
  * per peer. If this node cannot serve requests, `onBlocked` passes the reason to the core, which returns it
  * to clients.
  *
@@ -79,7 +79,7 @@ import { claimsLeadership, EXCLUSION_TEXTS, type Exclusion, type VoterReport } f
 import { quorumFlush_ms, type FlushTimes } from './flush-times.js';
 import { OwnPace } from './own-pace.js';
 import type { PaceMonitor } from './pace-monitor.js';
-import { PEER_TRAITS, peerStatusOf, type PeerStatus } from './peer-status.js';
+import { PEER_TRAITS, reachabilityOf, type PeerReachability } from './peer-reachability.js';
 import { phaseOf } from '../program/program-phase.js';
 import { hasFailure } from '../program/program-status.js';
 import { textWithoutArguments } from '../../process/command-arguments.js';
@@ -622,7 +622,7 @@ export class Peers {
     this.#greetings.greetAll();
   }
 
-  statusOf(peer: AgentIndex): PeerStatus {
+  statusOf(peer: AgentIndex): PeerReachability {
     const { state, clock } = this.#options;
     const observed = {
       is_rejected: this.refusal(peer) !== undefined,
@@ -631,7 +631,7 @@ export class Peers {
       exclusion: this.#links.exclusionOf(peer),
       uptime_ms: clock.now_ms() - this.#started_ms,
     };
-    return peerStatusOf(observed, state.config);
+    return reachabilityOf(observed, state.config);
   }
 
   peerState(peer: AgentIndex): PeerState {

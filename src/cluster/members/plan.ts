@@ -2,11 +2,16 @@ import { list } from '../../common/english-list.js';
 import { formatAddress } from '../../core/types/address.js';
 import type { LearnerState } from '../../core/state/learner-state.js';
 import { CLUSTER_NAME_BYTES, FORMAT, type ConfigurationEntry } from '../../core/types/configuration.js';
-import { indexOf, type Member, type MemberList, type Membership } from '../../core/types/membership.js';
+import {
+  indexOf,
+  type Member,
+  type ConfiguredMembers,
+  type Membership,
+} from '../../core/types/membership.js';
 import { quorumSize } from '../../core/types/quorum.js';
 
 /** The leader's view of a member. */
-export interface Condition {
+export interface MemberHealth {
   /** Whether it can be expected to vote on the next entry: it is reachable and caught up. */
   readonly answers: boolean;
   /** The journal ID that it has presented; empty if there is none yet. */
@@ -20,12 +25,12 @@ export interface Condition {
   readonly is_witness?: boolean;
 }
 
-export type Conditions = (member: Member) => Condition;
+export type HealthLookup = (member: Member) => MemberHealth;
 
 /** The next step of a membership change. */
 export type Step =
   /** Propose this member list. */
-  | { readonly kind: 'log'; readonly list: MemberList }
+  | { readonly kind: 'log'; readonly list: ConfiguredMembers }
   /** The leader itself is leaving, so another member must lead first. */
   | { readonly kind: 'hand-over' }
   /** The change is blocked for the given reason. */
@@ -36,37 +41,37 @@ export type Step =
  * changes"); undefined if no change is pending. Any leader can continue it, so a leader failure never leaves
  * a change half done.
  */
-export function nextStep(membership: Membership, self: number, conditions: Conditions): Step | undefined {
+export function nextStep(membership: Membership, self: number, healthOf: HealthLookup): Step | undefined {
   const { members } = membership;
   const leaving = members.find((member) => member.leaving !== undefined && member.role === 'voter');
   const demoted = members.filter(({ demoted_ms }) => demoted_ms !== undefined);
-  const returning = demoted.find((member) => isCaughtUp(member, conditions));
-  const readmission = returning && admission(membership, returning, conditions);
+  const returning = demoted.find((member) => isCaughtUp(member, healthOf));
+  const readmission = returning && admission(membership, returning, healthOf);
   if (readmission?.kind === 'log') return readmission;
   // A demoted member may never return, so it delays no other change.
   const joining =
     members.find((member) => member.role === 'joining' && !demoted.includes(member)) ?? demoted[0];
-  if (leaving === undefined) return joining && admission(membership, joining, conditions);
+  if (leaving === undefined) return joining && admission(membership, joining, healthOf);
   // If the leaving member is still responsive, promote its replacement first, so that fault tolerance never
   // decreases.
   const successor = leaving.leaving === joining?.id ? joining : undefined;
-  if (successor !== undefined && !isCaughtUp(successor, conditions)) {
-    return copying(successor, conditions(successor));
+  if (successor !== undefined && !isCaughtUp(successor, healthOf)) {
+    return copying(successor, healthOf(successor));
   }
-  if (successor !== undefined && conditions(leaving).answers) {
-    return admission(membership, successor, conditions);
+  if (successor !== undefined && healthOf(leaving).answers) {
+    return admission(membership, successor, healthOf);
   }
   if (leaving.id === self) return { kind: 'hand-over' };
-  const why = whyNotWithout(membership, leaving, conditions);
-  return why === undefined ? changeRole(membership, leaving, 'gone', conditions) : { kind: 'wait', why };
+  const why = whyNotWithout(membership, leaving, healthOf);
+  return why === undefined ? changeRole(membership, leaving, 'gone', healthOf) : { kind: 'wait', why };
 }
 
-function isCaughtUp(member: Member, conditions: Conditions): boolean {
-  const { answers, journal, too_old, on_hold } = conditions(member);
+function isCaughtUp(member: Member, healthOf: HealthLookup): boolean {
+  const { answers, journal, too_old, on_hold } = healthOf(member);
   return answers && journal !== '' && too_old === undefined && on_hold === undefined;
 }
 
-function copying({ id, address }: Member, { too_old, on_hold, is_unreachable, journal }: Condition): Step {
+function copying({ id, address }: Member, { too_old, on_hold, is_unreachable, journal }: MemberHealth): Step {
   const state = journal === '' ? 'has not responded yet' : 'is unreachable';
   if (is_unreachable === true) {
     return { kind: 'wait', why: `member ${id} ${state}; start it at ${formatAddress(address)}` };
@@ -79,10 +84,10 @@ function copying({ id, address }: Member, { too_old, on_hold, is_unreachable, jo
   };
 }
 
-function admission(membership: Membership, member: Member, conditions: Conditions): Step {
-  if (!isCaughtUp(member, conditions)) return copying(member, conditions(member));
+function admission(membership: Membership, member: Member, healthOf: HealthLookup): Step {
+  if (!isCaughtUp(member, healthOf)) return copying(member, healthOf(member));
   const voters = votersOf(membership);
-  const answering = voters.filter((voter) => conditions(voter).answers).length;
+  const answering = voters.filter((voter) => healthOf(voter).answers).length;
   // The new voter may fail immediately, so the existing voters must form a quorum without it. That is
   // impossible when growing from one voter to two.
   const enough = voters.length === 1 ? 1 : quorumSize(voters.length + 1);
@@ -92,19 +97,19 @@ function admission(membership: Membership, member: Member, conditions: Condition
       `voters are reachable; currently reachable: ${answering}`;
     return { kind: 'wait', why };
   }
-  return changeRole(membership, member, 'voter', conditions);
+  return changeRole(membership, member, 'voter', healthOf);
 }
 
 function changeRole(
   { next, members }: Membership,
   { id }: Member,
   role: Member['role'],
-  conditions: Conditions,
+  healthOf: HealthLookup,
 ): Step {
   // Members removed by an earlier change are no longer needed in the list.
   const staying = members.filter((member) => member.role !== 'gone');
   const changed = staying.map((member) => (member.id === id ? withRole(member, role) : member));
-  return { kind: 'log', list: { next, members: withJournals(changed, conditions) } };
+  return { kind: 'log', list: { next, members: withJournals(changed, healthOf) } };
 }
 
 /**
@@ -116,7 +121,7 @@ export function withDemoted(
   { id, leaving }: Member,
   demoted_ms: number,
   journalOf: (member: Member) => string,
-): MemberList {
+): ConfiguredMembers {
   const staying = members.filter(({ role }) => role !== 'gone');
   const changed = withJournals(staying, (member) => ({ answers: true, journal: journalOf(member) })).map(
     (member) => {
@@ -135,10 +140,10 @@ function withRole({ id, address, journal }: Member, role: Member['role']): Membe
 }
 
 /** Binds each voter to the journal ID that it has presented. */
-export function withJournals(members: readonly Member[], conditions: Conditions): Member[] {
+export function withJournals(members: readonly Member[], healthOf: HealthLookup): Member[] {
   return members.map((member) => {
     if (member.role !== 'voter' || member.journal !== '') return member;
-    return { ...member, journal: conditions(member).journal };
+    return { ...member, journal: healthOf(member).journal };
   });
 }
 
@@ -152,16 +157,16 @@ export function votersOf({ members, voters }: Membership): Member[] {
 export function whyNotWithout(
   membership: Membership,
   member: Member,
-  conditions: Conditions,
+  healthOf: HealthLookup,
 ): string | undefined {
   const others = votersOf(membership).filter(({ id }) => id !== member.id);
-  if (others.length > 0 && others.every((voter) => conditions(voter).is_witness === true)) {
+  if (others.length > 0 && others.every((voter) => healthOf(voter).is_witness === true)) {
     return (
       `without member ${member.id} only witnesses would vote, and a witness never leads; ` +
       'remove them first, or add another member'
     );
   }
-  const unreachable = others.filter((voter) => !conditions(voter).answers);
+  const unreachable = others.filter((voter) => !healthOf(voter).answers);
   if (others.length - unreachable.length >= quorumSize(others.length)) return undefined;
   const subject = list(others.map(({ id }) => id));
   const which = list(unreachable.map(({ id }) => id));

@@ -2,7 +2,7 @@ import { readSkip, readVersionChange, type Skip, type VersionChange } from './ap
 import { NO_REQUEST, type Decree } from './decree.js';
 import { NO_CLIENT, requestNumber, type Entry } from './ids.js';
 import { systemEntryOf } from './system-entry.js';
-import { isId, readMembers, writeMember, type MemberList, type Membership } from './membership.js';
+import { isId, readMembers, writeMember, type ConfiguredMembers, type Membership } from './membership.js';
 import { fitsDatagram, textOf } from './value.js';
 import { readTiebreaker, type Tiebreaker } from './tiebreaker.js';
 
@@ -27,7 +27,7 @@ export interface ConfigurationEntry extends Configuration {
    * Sequence number, starting at 1. An entry that is not the next in sequence when it is applied is ignored.
    */
   readonly no: number;
-  readonly list?: MemberList;
+  readonly list?: ConfiguredMembers;
   readonly app?: VersionChange;
   /** An entry to skip. */
   readonly skip?: Entry;

@@ -48,7 +48,7 @@ export interface Membership extends Electorate {
 }
 
 /** The members in a configuration entry: always the complete list, never a difference. */
-export type MemberList = Pick<Membership, 'next' | 'members'>;
+export type ConfiguredMembers = Pick<Membership, 'next' | 'members'>;
 
 /** The founding membership. `agents` is in the order of `compareAddresses`. */
 export function firstMembers(agents: readonly Address[]): Membership {
@@ -65,7 +65,10 @@ export function firstMembers(agents: readonly Address[]): Membership {
  * The membership after the next configuration entry; undefined if the change is invalid. At most one voter
  * may be added or removed at a time, so that every old majority intersects every new majority.
  */
-export function changeMembers(before: Membership, { next, members }: MemberList): Membership | undefined {
+export function changeMembers(
+  before: Membership,
+  { next, members }: ConfiguredMembers,
+): Membership | undefined {
   const voters = votersOf(members);
   const changes =
     voters.filter((one) => !before.voters.includes(one)).length +

@@ -3,7 +3,7 @@ import { newAgent } from '../../../src/core/agent.js';
 import type { AgentState } from '../../../src/core/state/state.js';
 import type { Event } from '../../../src/core/types/event.js';
 import { memberId, type AgentIndex } from '../../../src/core/types/ids.js';
-import { changeMembers, type Member, type MemberList } from '../../../src/core/types/membership.js';
+import { changeMembers, type Member, type ConfiguredMembers } from '../../../src/core/types/membership.js';
 import type { Condition } from '../../../src/cluster/conditions/condition.js';
 import { MembershipChanges } from '../../../src/cluster/members/changes.js';
 import { accepted, accepted_at, config, decree, promise } from '../../support/make.js';
@@ -122,12 +122,12 @@ describe('membership changes', () => {
     /** Runs a command on three voters and a learner. The log gets `winners` instead of the first proposals. */
     function race(
       command: (changes: MembershipChanges) => Promise<unknown>,
-      winners: (current: MemberList, proposed: MemberList) => MemberList[],
+      winners: (current: ConfiguredMembers, proposed: ConfiguredMembers) => ConfiguredMembers[],
       { present = [2], lost_proposals = 1, proposal_ms = 0 } = {},
     ): Promise<unknown> {
       const { state } = new OneAgent(0, 3).lead();
       const { learner } = state;
-      const apply = (list: MemberList): void => {
+      const apply = (list: ConfiguredMembers): void => {
         learner.membership = changeMembers(learner.membership, list)!;
       };
       const { next, members } = learner.membership;
@@ -153,7 +153,7 @@ describe('membership changes', () => {
       });
 
       it(`are refused if it changes a member (${name})`, async () => {
-        const moveFirst = ({ next, members: [first, ...others] }: MemberList): MemberList => ({
+        const moveFirst = ({ next, members: [first, ...others] }: ConfiguredMembers): ConfiguredMembers => ({
           next,
           members: [{ ...first!, address: { ...NEW_ADDRESS, port: '7011' } }, ...others],
         });
@@ -163,7 +163,7 @@ describe('membership changes', () => {
       });
 
       it(`are not repeated if they were applied and then undone (${name})`, async () => {
-        const undo = ({ members }: MemberList, proposed: MemberList): MemberList[] => [
+        const undo = ({ members }: ConfiguredMembers, proposed: ConfiguredMembers): ConfiguredMembers[] => [
           proposed,
           { next: proposed.next, members },
         ];
@@ -172,7 +172,7 @@ describe('membership changes', () => {
 
       it(`are not proposed again after the request timeout (${name})`, async () => {
         let proposals = 0;
-        const changeNothing = (current: MemberList): MemberList[] => {
+        const changeNothing = (current: ConfiguredMembers): ConfiguredMembers[] => {
           proposals++;
           return [current];
         };
@@ -194,7 +194,7 @@ describe('membership changes', () => {
 
     it('are checked again before they are repeated', async () => {
       const present = [2];
-      const reconnect = (current: MemberList): MemberList[] => {
+      const reconnect = (current: ConfiguredMembers): ConfiguredMembers[] => {
         present.push(1);
         return [current];
       };

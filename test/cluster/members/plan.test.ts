@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { agentIndex } from '../../../src/core/types/ids.js';
 import type { Member, Membership } from '../../../src/core/types/membership.js';
-import { nextStep, whyNotWithout, type Conditions } from '../../../src/cluster/members/plan.js';
+import { nextStep, whyNotWithout, type HealthLookup } from '../../../src/cluster/members/plan.js';
 import { addresses } from '../../support/make.js';
 
 const ADDRESSES = addresses(9);
@@ -21,13 +21,13 @@ function membership(...texts: string[]): Membership {
 }
 
 /** All members are reachable except these. */
-function unreachable(...ids: number[]): Conditions {
+function unreachable(...ids: number[]): HealthLookup {
   return ({ id }) => ({ answers: !ids.includes(id), journal: ids.includes(id) ? '' : `j${id}` });
 }
 
 /** Returns the roles that the next step logs, or its reason or kind if it logs nothing. */
-function step(of: Membership, self: number, conditions: Conditions): string | undefined {
-  const next = nextStep(of, self, conditions);
+function step(of: Membership, self: number, healthOf: HealthLookup): string | undefined {
+  const next = nextStep(of, self, healthOf);
   if (next?.kind !== 'log') return next?.kind === 'wait' ? next.why : next?.kind;
   return next.list.members.map(({ id, role }) => `${id} ${role}`).join(', ');
 }
@@ -48,11 +48,11 @@ describe('the next step of a membership change', () => {
 
   it("does not promote a member whose release does not support the log's format", () => {
     const joining = membership('1 voter', '2 voter', '3 voter', '4 joining');
-    const conditions: Conditions = (one) => ({
+    const healthOf: HealthLookup = (one) => ({
       ...unreachable()(one),
       ...(one.id === 4 && { too_old: 'update it' }),
     });
-    expect(step(joining, 1, conditions)).to.equal('member 4 cannot become a voter: update it');
+    expect(step(joining, 1, healthOf)).to.equal('member 4 cannot become a voter: update it');
   });
 
   it('promotes a second voter in a single-node cluster', () => {

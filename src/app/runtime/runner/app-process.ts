@@ -172,10 +172,10 @@ export interface AppProcessOptions {
  * - `failing`: crashed repeatedly at the same entry. It is still restarted, and this state lasts until it
  *   gets past that entry.
  */
-export type AppState = 'stopped' | 'starting' | 'connected' | 'restarting' | 'failing';
+export type AppProcessState = 'stopped' | 'starting' | 'connected' | 'restarting' | 'failing';
 
 export interface AppStatus {
-  readonly state: AppState;
+  readonly state: AppProcessState;
   readonly command: string;
   readonly pid: number | undefined;
   /** Number of restarts after an unrequested exit. */
@@ -357,7 +357,7 @@ export class AppProcess {
     return this.#crashes >= CRASH_LOOP_THRESHOLD ? this.crashed_at : undefined;
   }
 
-  #state(): AppState {
+  #state(): AppProcessState {
     if (!this.#wanted) return 'stopped';
     if (this.#failing_entry !== undefined) return 'failing';
     if (this.#run === undefined) return 'restarting';

@@ -1,5 +1,9 @@
 import { expect } from 'chai';
-import { PEER_TRAITS, peerStatusOf, type PeerObservation } from '../../../src/cluster/members/peer-status.js';
+import {
+  PEER_TRAITS,
+  reachabilityOf,
+  type PeerObservation,
+} from '../../../src/cluster/members/peer-reachability.js';
 import { DEFAULT_TIMES } from '../../../src/core/state/state.js';
 
 const ACTIVE: PeerObservation = {
@@ -21,7 +25,7 @@ describe('the status of a peer', () => {
     ['isolated', { exclusion: 'isolated' }, true],
   ] as const) {
     it(`is ${status}, and its vote is ${may_vote ? '' : 'not '}expected`, () => {
-      expect(peerStatusOf({ ...ACTIVE, ...observed }, DEFAULT_TIMES)).to.equal(status);
+      expect(reachabilityOf({ ...ACTIVE, ...observed }, DEFAULT_TIMES)).to.equal(status);
       expect(PEER_TRAITS[status].may_vote).to.equal(may_vote);
     });
   }

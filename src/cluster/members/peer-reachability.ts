@@ -14,7 +14,7 @@ import type { Exclusion } from './isolation.js';
  * - `isolated` and `too-slow`: it is running, but excluded (`isolation.ts`).
  * - `active`: none of these.
  */
-export type PeerStatus = 'rejected' | 'awaited' | 'unseen' | 'silent' | 'quiet' | Exclusion | 'active';
+export type PeerReachability = 'rejected' | 'awaited' | 'unseen' | 'silent' | 'quiet' | Exclusion | 'active';
 
 export interface PeerObservation {
   readonly is_rejected: boolean;
@@ -29,10 +29,10 @@ export interface PeerObservation {
 /** A process on a busy machine can stall this long, regardless of the leader timeout. */
 const MIN_IDLE_MS = 800;
 
-export function peerStatusOf(
+export function reachabilityOf(
   { is_rejected, idle_ms, sends_greetings, exclusion, uptime_ms }: PeerObservation,
   times: { readonly leader_timeout_ms: number; readonly request_timeout_ms: number },
-): PeerStatus {
+): PeerReachability {
   if (idle_ms === undefined) {
     return !is_rejected && uptime_ms <= times.request_timeout_ms ? 'awaited' : 'unseen';
   }
@@ -52,7 +52,7 @@ interface Traits {
   readonly is_present: boolean;
 }
 
-export const PEER_TRAITS: Readonly<Record<PeerStatus, Traits>> = {
+export const PEER_TRAITS: Readonly<Record<PeerReachability, Traits>> = {
   rejected: { is_sending: true, may_vote: false, is_present: false },
   awaited: { is_sending: false, may_vote: true, is_present: false },
   unseen: { is_sending: false, may_vote: false, is_present: false },
