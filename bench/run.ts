@@ -19,9 +19,10 @@ import { backupMemory } from './measures/backup-memory.js';
 import { backup } from './measures/backup.js';
 import { keptDirectory } from './measures/kept-directory.js';
 import { keptLarge } from './measures/kept-large.js';
-import { kept, keptDistance, keptHttp } from './measures/kept.js';
+import { kept, keptHttp } from './measures/kept.js';
 import { largeDirectory } from './measures/large-directory.js';
 import { largeState } from './measures/large-state.js';
+import { networks } from './measures/networks.js';
 import { overload } from './measures/overload.js';
 import { checkouts, proxyModes } from './measures/paired.js';
 import { peers } from './measures/peers.js';
@@ -53,7 +54,7 @@ const MEASURES: readonly Measure[] = [
   pausedDownloads,
   leaderMemory,
   programs,
-  keptDistance,
+  networks,
   ...POSTGRES_MEASURES,
   keptLarge,
   backup,

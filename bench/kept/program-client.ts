@@ -34,9 +34,9 @@ export class ProgramClient {
   }
 
   /** Retries until the program responds on this port. */
-  static open(port: number, timeout_ms = START_TIMEOUT_MS): Promise<ProgramClient> {
+  static open(port: number, timeout_ms = START_TIMEOUT_MS, host = LOOPBACK): Promise<ProgramClient> {
     const attempt = async (): Promise<ProgramClient | undefined> => {
-      const socket = connect({ host: LOOPBACK, port, noDelay: true });
+      const socket = connect({ host, port, noDelay: true });
       const visitor = new ProgramClient(socket);
       try {
         await once(socket, 'connect');

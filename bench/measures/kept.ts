@@ -82,39 +82,6 @@ export const keptHttp: Measure = {
   },
 };
 
-const ROUND_TRIPS_MS = [0, 2, 20];
-
-/** Measures how many round trips between the nodes a request needs. */
-export const keptDistance: Measure = {
-  name: 'kept-distance',
-  title: 'SQLite replication between distant machines',
-  steps: () => ROUND_TRIPS_MS.length,
-  async run(context) {
-    const { compile_ms, measure_ms } = context.scale;
-    const rows: string[][] = [];
-    for (const round_trip_ms of ROUND_TRIPS_MS) {
-      context.step(`SQLite replication, round trips of ${round_trip_ms} ms`);
-      const cluster = await KeptCluster.start(context, { round_trip_ms });
-      try {
-        const { front } = (await cluster.placement()).primary;
-        const p50 = async (action: Load['action'], for_ms: number): Promise<number> =>
-          quantile(await timesAt(front, { action, clients: 1 }, for_ms), 0.5);
-        await p50('write', compile_ms);
-        rows.push([round_trip_ms, await p50('write', measure_ms), await p50('read', measure_ms)].map(figure));
-      } finally {
-        await cluster.remove();
-      }
-    }
-    return {
-      title: this.title,
-      text: [
-        "One client uses the primary's proxy. Each node delays its datagrams by half of the round trip.",
-      ],
-      tables: [{ name: 'latency', headings: ['round trip, ms', 'write, p50 ms', 'read, p50 ms'], rows }],
-    };
-  },
-};
-
 async function costs(context: Context, cluster: KeptCluster, loads: readonly Load[]): Promise<Table> {
   const { rounds, compile_ms, measure_ms } = context.scale;
   const rows = loads.map((load) => ({ load, rounds: [] as Round[] }));

@@ -2,6 +2,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, mkdirSync, openSync } from 'node:fs';
 import { join } from 'node:path';
+import type { Host } from '../../test/support/node-host.js';
 import { endWithBench } from '../children.js';
 import { LOOPBACK } from '../paths.js';
 import { freePorts } from '../ports.js';
@@ -31,6 +32,7 @@ export interface Peer extends Pick<System, 'name' | 'description' | 'reads' | 'p
 
 export interface PeerNode {
   readonly index: number;
+  readonly host: string;
   /** An empty directory. */
   readonly directory: string;
   readonly client_port: number;
@@ -41,15 +43,19 @@ export interface PeerNode {
 
 const NODES = 3;
 
-export function addressOf(port: number): string {
-  return `${LOOPBACK}:${port}`;
+export function addressOf(port: number, host = LOOPBACK): string {
+  return `${host}:${port}`;
 }
 
-/** Starts three nodes with their data and logs in `directory`. It does not wait until they are ready. */
-export async function startPeer(peer: Peer, directory: string): Promise<System> {
+/**
+ * Starts three nodes with their data and logs in `directory`. It does not wait until they are ready. Only etcd
+ * supports `hosts`.
+ */
+export async function startPeer(peer: Peer, directory: string, hosts: readonly Host[] = []): Promise<System> {
   const [first_port = 0] = await freePorts(3 * NODES);
   const nodes = Array.from({ length: NODES }, (_, index) => ({
     index,
+    host: hosts[index]?.address ?? LOOPBACK,
     directory: join(directory, `node-${index}`),
     client_port: first_port + index,
     peer_port: first_port + NODES + index,
@@ -57,7 +63,7 @@ export async function startPeer(peer: Peer, directory: string): Promise<System> 
   }));
   const children = nodes.map((node) => {
     mkdirSync(node.directory, { recursive: true });
-    const [program, ...words] = peer.command(node, nodes);
+    const [program = '', ...words] = [...(hosts[node.index]?.within ?? []), ...peer.command(node, nodes)];
     const log = openSync(`${node.directory}.log`, 'a');
     const env = { PATH: process.env['PATH'], HOME: directory };
     // The servers in `raft` exit when their standard input closes.
@@ -67,7 +73,7 @@ export async function startPeer(peer: Peer, directory: string): Promise<System> 
   });
   return {
     ...peer,
-    addresses: nodes.map(({ client_port }) => addressOf(client_port)),
+    addresses: nodes.map(({ client_port, host }) => addressOf(client_port, host)),
     pids: children.map(({ pid = 0 }) => pid),
     stop: async () => {
       await Promise.all(children.map(kill));

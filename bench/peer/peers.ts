@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { LOOPBACK } from '../paths.js';
 import { BenchError } from '../wait.js';
 import { buildGo } from './go.js';
-import { addressOf, type Peer } from './peer.js';
+import { addressOf, type Peer, type PeerNode } from './peer.js';
 
 export const LINEARIZABLE = 'linearizable';
 
@@ -38,10 +38,15 @@ const ETCD_QUOTA_BYTES = 8 * 2 ** 30;
 async function etcd(directory: string): Promise<Peer> {
   const server = 'go.etcd.io/etcd/server/v3';
   const program = join(directory, 'etcd');
-  const url = (port: number): string => `http://${addressOf(port)}`;
+  return builtEtcd(program, await buildGo({ module: 'servers', package: server, about: [server] }, program));
+}
+
+/** `program` is the file `etcd` in the directory that `preparePeer` was given. */
+export function builtEtcd(program: string, description: string): Peer {
+  const url = ({ host }: PeerNode, port: number): string => `http://${addressOf(port, host)}`;
   return {
     name: 'etcd',
-    description: await buildGo({ module: 'servers', package: server, about: [server] }, program),
+    description,
     reads: LINEARIZABLE,
     protocol: 'etcd',
     command: (node, all) => [
@@ -50,11 +55,11 @@ async function etcd(directory: string): Promise<Peer> {
       `--data-dir=${node.directory}`,
       '--log-level=error',
       `--quota-backend-bytes=${ETCD_QUOTA_BYTES}`,
-      `--listen-client-urls=${url(node.client_port)}`,
-      `--advertise-client-urls=${url(node.client_port)}`,
-      `--listen-peer-urls=${url(node.peer_port)}`,
-      `--initial-advertise-peer-urls=${url(node.peer_port)}`,
-      `--initial-cluster=${all.map(({ index, peer_port }) => `n${index}=${url(peer_port)}`).join()}`,
+      `--listen-client-urls=${url(node, node.client_port)}`,
+      `--advertise-client-urls=${url(node, node.client_port)}`,
+      `--listen-peer-urls=${url(node, node.peer_port)}`,
+      `--initial-advertise-peer-urls=${url(node, node.peer_port)}`,
+      `--initial-cluster=${all.map((one) => `n${one.index}=${url(one, one.peer_port)}`).join()}`,
     ],
   };
 }

@@ -15,14 +15,18 @@ export interface Load {
   readonly in_flight: number;
   readonly value_bytes: number;
   readonly reads: boolean;
+  /** The mean of a random pause before each request. */
+  readonly pause_ms?: number;
 }
 
 /** A line of the generator's output. */
-interface Output {
+export interface Output {
   readonly responses: number;
   readonly seconds: number;
   readonly p50_us: number;
   readonly p99_us: number;
+  /** The address to which the clients are connected. */
+  readonly leader: string;
   readonly error?: string;
 }
 
@@ -40,6 +44,11 @@ const SETTLE_MS = 50;
 /** A run is abandoned after this many failed turns of one system. */
 const MAX_FAILURES = 5;
 
+export async function buildGenerator(directory: string): Promise<{ program: string; versions: string }> {
+  const program = join(directory, 'load');
+  return { program, versions: await buildGo({ module: 'load', package: '.', about: CLIENTS }, program) };
+}
+
 /** Controls the load generator in `bench/peer/load`, which serves all systems of a comparison. */
 export class TurnGenerator {
   /** Failed turns are repeated, and reported. */
@@ -55,24 +64,36 @@ export class TurnGenerator {
   }
 
   static async start(directory: string): Promise<TurnGenerator> {
-    const program = join(directory, 'load');
-    const versions = await buildGo({ module: 'load', package: '.', about: CLIENTS }, program);
+    const { program, versions } = await buildGenerator(directory);
+    return TurnGenerator.run(program, versions);
+  }
+
+  /** Starts a generator that is already built. */
+  static run(program: string, versions = ''): TurnGenerator {
     return new TurnGenerator(endWithBench(spawn(program, { stdio: ['pipe', 'pipe', 'inherit'] })), versions);
+  }
+
+  /** Like `turn`, but a failure is returned instead of repeated, and no CPU time is measured. */
+  async attempt(
+    { protocol, addresses }: Pick<System, 'protocol' | 'addresses'>,
+    load: Load,
+    ms: number,
+  ): Promise<Output> {
+    this.child.stdin.write(`${JSON.stringify({ protocol, addresses, ...load, ms: Math.round(ms) })}\n`);
+    const { value: line } = await this.#lines.next();
+    if (line === undefined) throw new BenchError('the load generator has exited');
+    return JSON.parse(line) as Output;
   }
 
   /** Loads a system for `ms`. The first turn of a load also connects, so its CPU time is too high. */
   async turn(system: System, load: Load, ms: number): Promise<Turn> {
-    const { name, protocol, addresses } = system;
     const servers = descendants(system.pids);
     const serversCpu_us = (): number => servers.reduce((sum, pid) => sum + cpu_us(pid), 0);
     const generatorCpu_us = (): number => cpu_us(this.child.pid ?? 0);
     const before = { servers_us: serversCpu_us(), generator_us: generatorCpu_us() };
-    this.child.stdin.write(`${JSON.stringify({ protocol, addresses, ...load, ms: Math.round(ms) })}\n`);
-    const { value: line } = await this.#lines.next();
-    if (line === undefined) throw new BenchError('the load generator has exited');
-    const output = JSON.parse(line) as Output;
+    const output = await this.attempt(system, load, ms);
     if (output.error !== undefined) {
-      this.#recordFailure(name, output.error.trim());
+      this.#recordFailure(system.name, output.error.trim());
       return this.turn(system, load, ms);
     }
     await pause(SETTLE_MS);

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"slices"
 	"strings"
@@ -23,6 +24,8 @@ type turn struct {
 	Reads      bool     `json:"reads"`
 	ValueBytes int      `json:"value_bytes"`
 	Ms         int      `json:"ms"`
+	// If set, each client pauses for a random time with this mean before each request.
+	PauseMs int `json:"pause_ms"`
 }
 
 type result struct {
@@ -30,6 +33,7 @@ type result struct {
 	Seconds   float64 `json:"seconds"`
 	P50Us     int64   `json:"p50_us"`
 	P99Us     int64   `json:"p99_us"`
+	Leader    string  `json:"leader"`
 	Error     string  `json:"error,omitempty"`
 }
 
@@ -119,7 +123,11 @@ func (p *pool) run(t turn) (result, error) {
 	}
 	start := time.Now()
 	latencies, err := concurrently(t.Clients, func(i int) ([]time.Duration, error) {
-		jobs[i].end = start.Add(time.Duration(t.Ms) * time.Millisecond)
+		end := start.Add(time.Duration(t.Ms) * time.Millisecond)
+		if t.PauseMs > 0 {
+			return runWithPauses(p.clients[i], jobs[i], end, time.Duration(t.PauseMs)*time.Millisecond)
+		}
+		jobs[i].end = end
 		return p.clients[i].run(jobs[i])
 	})
 	seconds := time.Since(start).Seconds()
@@ -128,7 +136,26 @@ func (p *pool) run(t turn) (result, error) {
 	}
 	slices.Sort(latencies)
 	percentile := func(p int) int64 { return latencies[p*len(latencies)/100].Microseconds() }
-	return result{Responses: len(latencies), Seconds: seconds, P50Us: percentile(50), P99Us: percentile(99)}, nil
+	return result{
+		Responses: len(latencies),
+		Seconds:   seconds,
+		P50Us:     percentile(50),
+		P99Us:     percentile(99),
+		Leader:    p.leader,
+	}, nil
+}
+
+// runWithPauses keeps the clients from falling into step with each other, as independent users would.
+func runWithPauses(c client, j job, end time.Time, pause time.Duration) (all []time.Duration, err error) {
+	for len(all) == 0 || time.Now().Before(end) {
+		time.Sleep(rand.N(2 * pause))
+		latencies, err := c.run(j)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, latencies...)
+	}
+	return all, nil
 }
 
 // concurrently joins the latencies of count calls of run, and returns the first error.

@@ -235,10 +235,14 @@ describe('bench', function () {
     );
   });
 
-  itSlow('counts the round trips of a replicated program', async () => {
-    const text = await report({ only: ['kept-distance'] });
-    const [, write_ms, read_ms] = /^\| 20 \| ([\d.]+) \| ([\d.]+) \|$/m.exec(text) ?? [];
-    for (const ms of [write_ms, read_ms]) expect(Number(ms)).to.be.at.least(20);
+  itSlow('measures every emulated network, on which a write needs a round trip', async function () {
+    const text = await report({ only: ['networks'] });
+    skipIf(this, /^Skipped: (.*)\.$/m.exec(text)?.[1]);
+    expect(text).to.not.include('failed');
+    const writes = text.matchAll(/^\| regions \| 1 × (?:small|SQLite) write[^|]*\| ([\d.]+) ms/gm);
+    const times_ms = Array.from(writes, ([, ms]) => Number(ms));
+    expect(times_ms).to.have.length(2);
+    expect(Math.min(...times_ms)).to.be.at.least(30);
   });
 
   itSlow('reports the cost of a replicated directory by its size', async () => {

@@ -3,9 +3,11 @@ import { rows as changes } from './network/changes.js';
 import { rows as poweredOff } from './network/powered-off.js';
 import { rows as frames } from './network/frames.js';
 import { rows as links } from './network/links.js';
+import { rows as narrow } from './network/narrow.js';
 import { rows as partitions } from './network/partitions.js';
 import { rows as sending } from './network/sending.js';
 import { rows as wires } from './network/wires.js';
+import { whyNoEmulator } from './support/emulated-links.js';
 import { describeRows } from './support/rows.js';
 import { STRACE } from './support/watch.js';
 
@@ -26,5 +28,11 @@ describeRows(
   import.meta.resolve('./network/wires.js'),
   wires,
   noPython,
+);
+describeRows(
+  'faults: narrow and distant links',
+  import.meta.resolve('./network/narrow.js'),
+  narrow,
+  whyNoEmulator(),
 );
 describeRows('faults: send errors', import.meta.resolve('./network/sending.js'), sending, noStrace);

@@ -11,7 +11,7 @@ const run = promisify(execFile);
  * affect.
  */
 const SUBNET = '10.77.0.';
-const OUTSIDE_ADDRESS = `${SUBNET}1`;
+export const OUTSIDE_ADDRESS = `${SUBNET}1`;
 const FIRST_HOST = 10;
 const BRIDGE = 'br0';
 const OUTSIDE_PORT = 'outside';
@@ -198,6 +198,11 @@ export class Network {
     this.#wire = wire;
     await wire.until('its readiness', () => (wire.stdout.includes('ready') ? true : undefined));
     return wire;
+  }
+
+  /** Moves a network device of the calling process into a host. */
+  async moveDevice(device: string, host: number): Promise<void> {
+    await ip(`link set ${device} netns ${this.#processes[host]!.pid}`);
   }
 
   async #join(host: number): Promise<void> {

@@ -483,8 +483,9 @@ export class Incarnation implements Core {
         mustHold(index !== this.#world.plan.witness, '19 witness', () => `node ${index} leads`);
         this.#app.lead();
         this.members?.lead();
-        // A real leader logs the configuration as soon as all members have greeted it.
-        if (this.#transport !== undefined) this.#large_values.open();
+        // With `--app`, a real leader logs a configuration entry that names the version.
+        const { links } = this.#world.plan;
+        if (links !== undefined && links.echoes_values !== true) this.#large_values.open();
       },
       onStepDown: (reason) => this.#onStepDown(reason),
       onFollow: (leader) => {

@@ -1,0 +1,100 @@
+import { tmpdir } from 'node:os';
+import { expect } from 'chai';
+import { MAX_VALUE_COST } from '../../../../src/core/types/limits.js';
+import { DEEP } from '../../../support/depth.js';
+import { EmulatedLinks, PROFILES, type Profile } from '../support/emulated-links.js';
+import { sameLog } from '../support/load.js';
+import type { Rows, World } from '../support/rows.js';
+import { expectSameTerm, others, STABLE_LEADER_FLAGS } from './support.js';
+
+interface Case {
+  readonly profile: Profile;
+  readonly writers: number;
+  readonly value_bytes: number;
+  readonly writes_each: number;
+  /** The limit on the bytes that are sent, relative to one copy of each value for each follower. */
+  readonly most_copies: number;
+}
+
+const NARROW: Case = {
+  profile: PROFILES.narrow,
+  writers: 10,
+  value_bytes: 16_000,
+  writes_each: 10,
+  most_copies: 1.4,
+};
+
+const LOSSY = { writers: 1, value_bytes: 60_000, most_copies: 1.8 };
+
+const CASES: Record<string, Case> = {
+  '5 Mbit/s': { ...NARROW, writes_each: 30 },
+  '30 ms with 1% loss': { ...LOSSY, profile: PROFILES.lossy_regions, writes_each: 100 },
+  '150 ms with 1% loss': { ...LOSSY, profile: PROFILES.lossy_world, writes_each: 25 },
+};
+
+interface Variant {
+  readonly nodes: number;
+  readonly default_times: boolean;
+  readonly client_round_trip_ms?: number;
+}
+
+/** Checks the bytes and the term under load, and then that a failover under the same load loses nothing. */
+async function run({ start }: World, load: Case, variant: Variant): Promise<void> {
+  const { nodes, default_times, client_round_trip_ms } = variant;
+  const { all, network } = await start({
+    nodes,
+    default_times,
+    flags: default_times ? [] : STABLE_LEADER_FLAGS,
+  });
+  const links = await EmulatedLinks.start(network, tmpdir());
+  const clients = Array.from({ length: load.writers }, () => all.client());
+  const acknowledged = new Set<string>();
+  const write = async (phase: string, count: number): Promise<void> => {
+    const writers = clients.map(async (client, writer) => {
+      for (let i = 0; i < count; i++) {
+        const value = `${phase} ${writer} ${i} `.padEnd(load.value_bytes, 'x');
+        await client.request(value, { timeout_ms: 60_000 });
+        acknowledged.add(value);
+      }
+    });
+    await Promise.all(writers);
+  };
+  // This logs a configuration entry, as an application's version would. Votes then omit long values.
+  await all.client().request('x'.repeat(MAX_VALUE_COST + 1));
+  await write('connecting', 2);
+
+  const leader = await all.leader();
+  await links.set({ ...load.profile, client_round_trip_ms }, all.nodes.indexOf(leader));
+  const before_bytes = await links.sentBytes();
+  await expectSameTerm(leader, () => write('steady', load.writes_each));
+  // A distant client's request and its echoed response pass the emulator too.
+  const paths = nodes - 1 + (client_round_trip_ms === undefined ? 0 : 2);
+  const needed_bytes = paths * load.writers * load.writes_each * load.value_bytes;
+  expect(((await links.sentBytes()) - before_bytes) / needed_bytes, 'copies').to.be.below(load.most_copies);
+
+  const during_failover = write('failover', 2);
+  await leader.kill();
+  await during_failover;
+  const logged = new Set((await sameLog(all, others(all, leader))).map(({ value }) => value));
+  expect([...acknowledged].filter((value) => !logged.has(value))).to.have.length(0);
+}
+
+const VARIANTS: Record<string, Variant> = {
+  'three nodes': { nodes: 3, default_times: true },
+  'five nodes': { nodes: 5, default_times: true },
+  'distant clients': { nodes: 3, default_times: true, client_round_trip_ms: 50 },
+};
+
+/** These use the default timeouts, which need an idle machine. */
+const deep_rows = Object.entries(CASES).flatMap(([links, load]) =>
+  Object.entries(VARIANTS).map(([name, variant]): [string, Rows[string]] => [
+    `row 87: long values cause no needless bytes and no election at ${links}, with ${name}`,
+    (world) => run(world, load, variant),
+  ]),
+);
+
+export const rows: Rows = {
+  'row 87: long values cause no needless bytes and no election on a narrow link': (world) =>
+    run(world, NARROW, { nodes: 3, default_times: false }),
+  ...(DEEP && Object.fromEntries(deep_rows)),
+};

@@ -1,0 +1,3 @@
+module paxosd/test/emulator
+
+go 1.19
