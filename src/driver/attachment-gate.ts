@@ -20,8 +20,14 @@ export const MAX_WAITING_CONNECTIONS = 4;
 /** The total length of the values that wait on one connection: room for eight large values. */
 const MAX_WAITING_LENGTH = 8 * 1024 * 1024;
 
-/** Prolongs the leader's limit without progress from three leader timeouts to the twelve of large values. */
+/** Prolongs the leader's limit without progress from three leader timeouts to twelve. */
 const PROGRESS_TIMEOUT_FACTOR = 4;
+
+/**
+ * The lowest rate at which a leader waits for a download. A connection to a failed machine can stay open, so the
+ * wait needs a limit. TCP reaches about this rate at a round trip of 250 ms with 1.5% loss.
+ */
+const MIN_DOWNLOAD_BYTES_PER_MS = 40;
 
 /** An input of a client connection: a message, or else the end of its input. */
 export interface ClientInput {
@@ -61,6 +67,8 @@ export class AttachmentGate {
   readonly #clients = new Map<ConnectionId, ClientInput[]>();
   #downloads = 0;
   #skipped_ticks = 0;
+  /** The commit index at which downloads were last awaited, and when that began. */
+  #waiting: { readonly committed: Entry; readonly since_ms: number } | undefined;
   #is_attached = false;
 
   constructor(options: AttachmentGateOptions) {
@@ -218,6 +226,23 @@ export class AttachmentGate {
     const is_busy = this.#downloads > 0 || [...proposals].some(({ decree }) => this.concerns(decree.value));
     this.#skipped_ticks = is_busy ? (this.#skipped_ticks + 1) % PROGRESS_TIMEOUT_FACTOR : 0;
     return this.#skipped_ticks > 0;
+  }
+
+  /**
+   * Whether the open proposals have attachments whose downloads may still be running, given the time for which
+   * nothing has been chosen. Call only while peers are downloading.
+   */
+  awaitsDownloads(now_ms: number): boolean {
+    const { learner, proposer } = this.#options.state;
+    const { committed } = learner;
+    let bytes = 0;
+    for (const { decree } of proposer.term?.in_flight.values() ?? []) {
+      // A name starts with the size.
+      bytes += Number.parseInt(this.#nameIn(decree.value) ?? '0', 10);
+    }
+    if (bytes === 0) return false;
+    if (this.#waiting?.committed !== committed) this.#waiting = { committed, since_ms: now_ms };
+    return now_ms - this.#waiting.since_ms < bytes / MIN_DOWNLOAD_BYTES_PER_MS;
   }
 
   /** Call after each batch of events. The replica exits if it cannot read an attachment. */

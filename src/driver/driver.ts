@@ -143,6 +143,8 @@ export interface DriverOptions {
   readonly callbacks: DriverCallbacks;
   readonly transfer: SnapshotReceiver;
   readonly attachments?: Attachments | undefined;
+  /** Whether other nodes may be downloading attachments from this one. */
+  readonly isServingAttachments?: () => boolean;
   readonly hasRoomFor?: AttachmentGateOptions['hasRoomFor'];
   /** The properties of the log's consumer that concern the driver. The default is the user's application. */
   readonly consumer?: { readonly has_attachments: boolean; readonly serves_clients: boolean };
@@ -246,8 +248,14 @@ export class Driver {
         ? leader_timeout_ms
         : this.#allowance.extend(timer, state.election, flush_ms, leader_timeout_ms);
     if (extension_ms > 0) return this.#timers.set(timer, extension_ms, extension_ms);
-    const is_in_transit = ports.connections !== undefined && isInTransit(timer, state, ports.connections);
-    this.dispatch({ type: 'timer', timer, ...(is_in_transit && { is_in_transit }) });
+    this.dispatch({ type: 'timer', timer, ...(this.#isInTransit(timer) && { is_in_transit: true }) });
+  }
+
+  #isInTransit(timer: TimerName): boolean {
+    const { state, ports, isServingAttachments } = this.#options;
+    if (ports.connections !== undefined && isInTransit(timer, state, ports.connections)) return true;
+    const is_serving = timer === 'progress' && isServingAttachments?.() === true;
+    return is_serving && this.#attachments?.awaitsDownloads(ports.clock.now_ms()) === true;
   }
 
   /** The leader's process has exited, so the leader timeout expires early. */
@@ -762,9 +770,7 @@ export class Driver {
 
   /** A stream that has overtaken the leader's connection would carry the same entries over the same link. */
   #endRedundantFetch(peer: AgentIndex): void {
-    const { state, ports } = this.#options;
-    if (this.#fetch === undefined || this.#fetch_waits.size > 0 || ports.connections === undefined) return;
-    if (isInTransit('catch-up', state, ports.connections)) {
+    if (this.#fetch !== undefined && this.#fetch_waits.size === 0 && this.#isInTransit('catch-up')) {
       this.#endFetch(peer, 'the next entries are arriving from the leader');
     }
   }

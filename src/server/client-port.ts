@@ -107,6 +107,7 @@ export function newClientPort(parts: ClientPortOptions): ClientListener {
     onEnded: (connection) => requests.ended(connection),
     onClosed: (connection) => {
       application.closed(connection);
+      parts.attachments.closed(connection);
       watches.closed(connection.id);
       driver.clientClosed(connection);
     },

@@ -116,6 +116,9 @@ export class Node implements StatusSource {
   readonly #callbacks: NodeCallbacks;
   readonly #refused = new Counters<string>();
   readonly #socket: AgentSocket;
+  readonly #attachment_server = new AttachmentServer((name) =>
+    this.#recovered.snapshots.attachments.pieces(name),
+  );
   #has_started = false;
   readonly #pace: PaceMonitor;
   readonly #peers: Peers;
@@ -483,6 +486,7 @@ export class Node implements StatusSource {
       journal,
       transfer: snapshots.transfer,
       attachments: snapshots.attachments,
+      isServingAttachments: () => this.#attachment_server.has_downloads,
       hasRoomFor: (purpose) => snapshots.hasRoomFor(purpose),
       consumer: this.#recovered.application.consumer,
       ports: nodePorts({ state, here: security.here, clock, socket: this.#socket, peers: this.#peers }),
@@ -661,7 +665,7 @@ export class Node implements StatusSource {
       log,
       driver: this.#driver,
       watches: this.#watches,
-      attachments: new AttachmentServer((name) => this.#recovered.snapshots.attachments.pieces(name)),
+      attachments: this.#attachment_server,
       members: this.#cluster.members,
       decisions: {
         rewrite: (entry) => this.#app.versions.rewrite(entry),

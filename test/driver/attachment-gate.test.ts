@@ -14,6 +14,7 @@ import {
 } from '../../src/driver/attachment-gate.js';
 import { attachmentOf, newAttachmentName } from '../../src/snapshots/attachments.js';
 import { accepted_at, acceptRequest, agent, ask, config, decree, hello, promise } from '../support/make.js';
+import { OneAgent } from '../support/one-agent.js';
 
 const VALUE = `{"hold":1,"no":1,"part":"${newAttachmentName(Buffer.from('bytes'))}"}`;
 
@@ -155,6 +156,19 @@ describe('attachment gate (spec.md, "Attachments")', () => {
     const message = promise(0, state.proposer.used, { roundvalue, length: 2 });
     step(state, { type: 'message', from: agent(1), message });
     expect([...unjournaledValues(state)]).to.have.members(['waiting', 'queued', 'reported']);
+  });
+
+  it('awaits the downloads of its proposals for a time that grows with their size', () => {
+    const node = new Harness('replica', 5);
+    const leader = new OneAgent().lead().client(1, hello());
+    node.state.proposer.term = leader.client(1, ask(1, 'small')).state.proposer.term;
+    expect(node.gate.awaitsDownloads(0), 'without an attachment').to.equal(false);
+    leader.client(1, ask(2, `{"hold":1,"no":1,"part":"${newAttachmentName(Buffer.alloc(1_000_000))}"}`));
+    expect(node.gate.awaitsDownloads(100_000)).to.equal(true);
+    expect(node.gate.awaitsDownloads(124_000)).to.equal(true);
+    expect(node.gate.awaitsDownloads(126_000)).to.equal(false);
+    node.state.learner.committed = entry(1);
+    expect(node.gate.awaitsDownloads(127_000), 'after a commit').to.equal(true);
   });
 
   it('prolongs the progress timeout fourfold during a transfer', () => {

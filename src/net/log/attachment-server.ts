@@ -18,13 +18,25 @@ export function isAttachmentRequest(message: Message): boolean {
 /** Sends attachments as raw bytes. A connection may request any number of them, one at a time. */
 export class AttachmentServer {
   /** Whether a transfer is in progress, for each connection that has requested one. */
-  readonly #is_sending = new WeakMap<ReaderConnection, boolean>();
+  readonly #is_sending = new Map<ReaderConnection, boolean>();
 
   constructor(private readonly pieces: (name: string) => AsyncIterable<Buffer>) {}
 
   /** Whether the connection fetches attachments. Votes depend on it, so it is exempt from backpressure. */
   serves(connection: ReaderConnection): boolean {
     return this.#is_sending.has(connection);
+  }
+
+  /**
+   * Whether a download may be in progress. The kernel accepts megabytes before they are sent, so only the
+   * receiver knows the end of one. It closes the connection after a few seconds without data.
+   */
+  get has_downloads(): boolean {
+    return this.#is_sending.size > 0;
+  }
+
+  closed(connection: ReaderConnection): void {
+    this.#is_sending.delete(connection);
   }
 
   async handle(connection: ReaderConnection, { objects: name = '', request }: ClientApp): Promise<void> {
@@ -53,6 +65,6 @@ export class AttachmentServer {
       }
       connection.close();
     }
-    this.#is_sending.set(connection, false);
+    if (this.serves(connection)) this.#is_sending.set(connection, false);
   }
 }

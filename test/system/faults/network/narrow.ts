@@ -1,9 +1,14 @@
 import { tmpdir } from 'node:os';
+import { setImmediate } from 'node:timers/promises';
 import { expect } from 'chai';
+import { BenchCluster } from '../../../../bench/cluster.js';
+import { KeptCluster } from '../../../../bench/kept/cluster.js';
+import { ProgramClient } from '../../../../bench/kept/program-client.js';
 import { MAX_VALUE_COST } from '../../../../src/core/types/limits.js';
 import { DEEP } from '../../../support/depth.js';
 import { EmulatedLinks, PROFILES, type Profile } from '../support/emulated-links.js';
 import { sameLog } from '../support/load.js';
+import { Network } from '../support/namespaces.js';
 import type { Rows, World } from '../support/rows.js';
 import { expectSameTerm, others, STABLE_LEADER_FLAGS } from './support.js';
 
@@ -85,6 +90,45 @@ const VARIANTS: Record<string, Variant> = {
   'distant clients': { nodes: 3, default_times: true, client_round_trip_ms: 50 },
 };
 
+/** Replicates an upload of this size with `--keep DIR` beside small writes, and expects no failover and no election. */
+async function upload(profile: Profile, bytes: number): Promise<void> {
+  const network = await Network.create(3);
+  const links = await EmulatedLinks.start(network, tmpdir());
+  const places = network.hosts.map((host) => ({ ...host, directory: tmpdir() }));
+  const cluster = await KeptCluster.start(
+    {
+      freshCluster: (_nodes, options) =>
+        BenchCluster.start({ ...options, nodes: 3, places, directory: tmpdir() }),
+    },
+    { kept: 'directory' },
+  );
+  const before = await cluster.placement();
+  const round = (await cluster.roles()).status.promised_round;
+  const { front, node } = before.primary;
+  const host = node.address.address;
+  const [writer, uploader] = await Promise.all([1, 2].map(() => ProgramClient.open(front, undefined, host)));
+  await links.set(
+    profile,
+    places.findIndex(({ address }) => address === host),
+  );
+  const uploaded = uploader!.ask(`files/1/${bytes}`);
+  const isUploaded = (): Promise<boolean> => Promise.race([uploaded.then(() => true), setImmediate(false)]);
+  while (!(await isUploaded())) await writer!.ask('write');
+  expect((await cluster.roles()).status.promised_round, 'the round').to.equal(round);
+  expect((await cluster.placement()).epoch, 'the epoch').to.equal(before.epoch);
+}
+
+const UPLOADS: Record<string, [Profile, bytes: number]> = {
+  '5 Mbit/s': [PROFILES.narrow, 6e6],
+  '30 ms with 1% loss': [PROFILES.lossy_regions, 6e6],
+  '150 ms with 1% loss': [PROFILES.lossy_world, 2e6],
+};
+
+const upload_rows = Object.entries(UPLOADS).map(([links, [profile, bytes]]): [string, Rows[string]] => [
+  `row 87: an upload with --keep causes no election at ${links}`,
+  () => upload(profile, bytes),
+]);
+
 /** These use the default timeouts, which need an idle machine. */
 const deep_rows = Object.entries(CASES).flatMap(([links, load]) =>
   Object.entries(VARIANTS).map(([name, variant]): [string, Rows[string]] => [
@@ -96,5 +140,5 @@ const deep_rows = Object.entries(CASES).flatMap(([links, load]) =>
 export const rows: Rows = {
   'row 87: long values cause no needless bytes and no election on a narrow link': (world) =>
     run(world, NARROW, { nodes: 3, default_times: false }),
-  ...(DEEP && Object.fromEntries(deep_rows)),
+  ...(DEEP && Object.fromEntries([...deep_rows, ...upload_rows])),
 };
