@@ -15,7 +15,8 @@ import {
   type Message,
 } from '../../../src/core/types/message.js';
 import { textOf } from '../../../src/core/types/value.js';
-import { LogReaders } from '../../../src/app/stream/app-readers.js';
+import { Committer } from '../../../src/app/stream/committer.js';
+import { LogReaders, type LogReadersOptions } from '../../../src/app/stream/app-readers.js';
 import type { ReaderConnection } from '../../../src/net/log/stream-sink.js';
 import type { AppProblem } from '../../../src/app/stream/app-problem.js';
 import { openClientListener, type ClientConnection } from '../../../src/net/clients/client-listener.js';
@@ -95,6 +96,7 @@ interface FixtureOptions {
   newPace?: () => CatchUpThrottle;
   onProblem?: (problem: AppProblem) => void;
   until?: () => Promise<void> | undefined;
+  resume?: LogReadersOptions['resume'];
 }
 
 function fixture(options: FixtureOptions = {}): Fixture {
@@ -107,6 +109,7 @@ function fixture(options: FixtureOptions = {}): Fixture {
     hang_ms: options.hang_ms ?? 60_000,
     ...(options.newPace && { newPace: options.newPace }),
     until: options.until,
+    resume: options.resume,
     callbacks: {
       onAttached: (first, reads) => events.push(`attached from ${first}${reads ? ', answers reads' : ''}`),
       onDetached: (due) => events.push(`detached at ${due ?? 'nothing'}`),
@@ -468,5 +471,92 @@ describe('log readers on a port (spec.md, "Applications")', () => {
     eager.destroy();
     readers.stop();
     await listener.close();
+  });
+});
+
+describe('log readers, with an application that presents a token', () => {
+  const HELLO = { ...clientApp(), saves: true, reads: true, resume: 'new' };
+
+  async function connectApp(options: FixtureOptions = {}): Promise<Fixture & { app: Connection }> {
+    const committer = new Committer({
+      resumed: undefined,
+      isUseful: () => false,
+      write: () => Promise.resolve(undefined),
+      wake: () => made.readers.wake(),
+      now_ms: () => 0,
+    });
+    const made: Fixture = fixture({
+      ...options,
+      resume: () => Promise.resolve({ state: undefined, committer }),
+    });
+    const app = new Connection(1);
+    made.readers.handle(app, HELLO);
+    await settle();
+    return { ...made, app };
+  }
+
+  it('refuses it on a client port, without save and load, or with an entry', () => {
+    const resume = (): never => expect.fail('it was admitted');
+    for (const [options, hello] of [
+      [{}, HELLO],
+      [{ resume }, { ...HELLO, saves: false }],
+      [{ resume }, { ...HELLO, entry: entry(2) }],
+    ] as const) {
+      const app = new Connection(1);
+      fixture(options).readers.handle(app, hello);
+      expect(app.refusals[0]?.text).to.include('must be started with --app');
+      expect(app.got).to.deep.equal([]);
+    }
+  });
+
+  it('sends no entry, read or save until the preceding commit is acknowledged', async () => {
+    const { readers, app } = await connectApp();
+    readers.read(entry(0), [{ ticket: readTicket(1), request: NO_REQUEST, value: 'get x' }]);
+    await settle();
+    expect(app.got).to.have.length(1);
+    expect(app.got[0]).to.include({ commit: 'new' });
+    readers.handle(app, { ...answer(0, ''), commit: 'new' });
+    await settle();
+    expect(app.got).to.have.length(5);
+
+    const saved = readers.save(entry(3), 'file');
+    for (const at of [0, 1, 2]) {
+      await settle();
+      expect(app.got).to.have.length(5);
+      readers.handle(app, answer(at));
+    }
+    await settle();
+    expect(app.got).to.have.length(6);
+    expect(app.got[5]).to.include({ entry: 3, commit: 'none' });
+    readers.handle(app, { ...answer(3, ''), commit: 'none' });
+    expect(app.got[6]).to.include({ entry: 3, save: 'file' });
+    readers.handle(app, { ...answer(3, ''), save: 'file' });
+    await saved;
+    readers.stop();
+  });
+
+  for (const [cause, response] of Object.entries({
+    'cannot commit its database: disk full': { ...answer(0, 'disk full'), commit: 'new' },
+    'acknowledged a commit that was not requested': { ...answer(0, ''), commit: 'other' },
+  })) {
+    it(`disconnects one that ${cause}`, async () => {
+      const { readers, problems, app } = await connectApp();
+      readers.handle(app, response);
+      expect(app.closed).to.equal(true);
+      expect(problems[0]?.cause).to.equal(cause);
+      readers.stop();
+    });
+  }
+
+  it('reports a commit that hangs, and blames no entry', async () => {
+    const reported = signal<AppProblem>();
+    const { readers, events } = await connectApp({ hang_ms: 10, onProblem: reported.resolve });
+    // The timer of the watch does not keep the process alive.
+    const keep_alive = setTimeout(() => undefined, WAIT_TIMEOUT_MS);
+    expect((await reported.promise).text).to.include('has not answered a commit');
+    clearTimeout(keep_alive);
+    expect(readers.app?.wait?.step).to.equal('commit');
+    readers.stop();
+    expect(events.at(-1)).to.equal('detached at nothing');
   });
 });
