@@ -13,7 +13,12 @@ import {
   planReplacement,
   withEdits,
 } from '../../src/cli/setup/remote/replacement.js';
-import { parseEdits, patternObstacles, reversalFlags } from '../../src/cli/setup/remote/settings.js';
+import {
+  editsFor,
+  parseEdits,
+  patternObstacles,
+  reversalFlags,
+} from '../../src/cli/setup/remote/settings.js';
 import { valuesIn, type RemoteNode } from '../../src/cli/setup/remote/remote-node.js';
 import type { MemberList, MemberStatus } from '../../src/cluster/members/member-list.js';
 import { run } from './support.js';
@@ -81,6 +86,18 @@ last-resort: true
         '--unset idle-ms --set front=80=1 --set front=22=2',
       );
       expect(reversalFlags([earlier, mapOf({ 'idle-ms': ['2'] })], edits)).to.equal(undefined);
+    });
+
+    it('and give a witness no setting with which it would refuse to start', () => {
+      const edits = mapOf({ run: ['./notes 2'], 'front-mode': ['http'], 'idle-ms': ['1'], 'health-url': [] });
+      const witness = mapOf({ witness: ['true'] });
+      expect([...editsFor(witness, edits).keys()]).to.eql(['idle-ms', 'health-url']);
+      expect(editsFor(mapOf({ witness: ['false'] }), edits)).to.equal(edits);
+      const mode = mapOf({ 'front-mode': ['http'] });
+      expect(reversalFlags([mapOf({ 'front-mode': ['tcp'] }), witness], mode)).to.eql([
+        '--set',
+        'front-mode=tcp',
+      ]);
     });
 
     it('only if it lacks the values', async () => {

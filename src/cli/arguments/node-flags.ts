@@ -59,6 +59,12 @@ export function addNodeFlags(command: Command, name: NodeCommand): Command {
   return command;
 }
 
+/** Whether a flag, such as `--run`, concerns the program, the application or the tiebreaker. A witness has none. */
+export function isServiceFlag(name: string): boolean {
+  const keys = [KEEP_FLAGS, APP_FLAGS, SUPERVISION_FLAGS, PROXY_FLAGS].flatMap((table) => Object.keys(table));
+  return name === '--tiebreaker' || keys.some((key) => flagName(key) === name);
+}
+
 /** Returns the declaration of a flag, such as `--join`; undefined if the command has no such flag. */
 export function flagNamed(command: NodeCommand, name: string): Flag | undefined {
   return Object.entries(allFlags(command)).find(([key]) => flagName(key) === name)?.[1];

@@ -45,10 +45,14 @@ export function flagsOf(settings: readonly ParsedSetting[]): object {
   return Object.fromEntries(settings.map(({ option, value }) => [option.attributeName(), value]));
 }
 
+export function isTrue(text: string): boolean {
+  return /^(true|yes|on)$/i.test(text);
+}
+
 /** Returns undefined if the setting is not a boolean. */
 function switchState({ values, is_list }: Setting): boolean | undefined {
   const text = is_list ? '' : (values[0]?.text ?? '');
-  if (/^(true|yes|on)$/i.test(text)) return true;
+  if (isTrue(text)) return true;
   return /^(false|no|off)$/i.test(text) ? false : undefined;
 }
 

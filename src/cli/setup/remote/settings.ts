@@ -3,8 +3,8 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Option } from 'commander';
 import { describeError } from '../../../common/errors.js';
 import { OptionError } from '../../../index.js';
-import { isOwnFlag } from '../../arguments/node-flags.js';
-import { parseValues } from '../../config/settings.js';
+import { isOwnFlag, isServiceFlag } from '../../arguments/node-flags.js';
+import { isTrue, parseValues } from '../../config/settings.js';
 import { pathsFor } from '../../derive/files.js';
 import { CommandFailure } from '../../terminal/failure.js';
 import { print } from '../../terminal/print.js';
@@ -78,6 +78,12 @@ export function patternObstacles(values: Values, edits: Edits): string[] {
   ];
 }
 
+/** The edits for a node with these values. A witness would refuse to start with a setting of the service. */
+export function editsFor(values: Values, edits: Edits): Edits {
+  if (!isTrue(values.get('witness')?.[0] ?? '')) return edits;
+  return new Map([...edits].filter(([name, texts]) => texts.length === 0 || !isServiceFlag(`--${name}`)));
+}
+
 /** Returns the node's configuration with the edits, unless it already has them. */
 export async function editedConfig({ name, shell, config }: RemoteNode, edits: Edits): Promise<FileChange[]> {
   const path = pathsFor(name).config;
@@ -96,7 +102,7 @@ export async function editedConfig({ name, shell, config }: RemoteNode, edits: E
 export function reversalFlags(values: readonly Values[], edits: Edits): string[] | undefined {
   const flags: string[] = [];
   for (const [name, wanted] of edits) {
-    const present = values.map((one) => one.get(name) ?? []);
+    const present = values.filter((one) => editsFor(one, edits).has(name)).map((one) => one.get(name) ?? []);
     const [earlier, ...others] = present.filter((one) => !isDeepStrictEqual(one, wanted));
     if (earlier === undefined) continue;
     if (others.some((other) => !isDeepStrictEqual(other, earlier))) return undefined;
@@ -112,7 +118,7 @@ export async function changeSettings(machines: Machines, edits: Edits, options: 
   refuseIfAny(operation, [...new Set(nodes.flatMap(({ values }) => patternObstacles(values, edits)))]);
   const updates = new Map<RemoteNode, NodeUpdate>();
   for (const node of nodes) {
-    const files = await editedConfig(node, edits);
+    const files = await editedConfig(node, editsFor(node.values, edits));
     if (files.length > 0) updates.set(node, { files });
   }
   const sentences = [...edits].map(([name, values]) =>
