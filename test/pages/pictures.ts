@@ -1,19 +1,18 @@
 import { mkdir } from 'node:fs/promises';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
+import { VERSION } from '../../src/index.js';
 import { laboratoryFile } from '../../src/server/http/laboratory.js';
 import { startBrowser } from '../support/browser.js';
 import { Cluster } from '../support/cluster.js';
 import { NotesMachine } from '../support/notes-machine.js';
 import { byRole } from '../support/program-machine.js';
-import { PROJECT } from '../support/project.js';
+import { PICTURES, writeRecord } from './picture-records.js';
 
 /**
  * Generates docs/pictures: the status page after the failover of an application and of a program, and the laboratory.
  *
  * Usage: npm run build && node --import tsx test/pages/pictures.ts [laboratory] [live] [program]
  */
-const DIRECTORY = `${PROJECT}docs/pictures`;
-
 const SIZES = {
   wide: { viewport: { width: 1100, height: 800 }, colorScheme: 'light' },
   narrow: { viewport: { width: 380, height: 800 }, colorScheme: 'dark' },
@@ -48,7 +47,10 @@ function opened(
 
 async function save(name: string, pages: readonly Named[]): Promise<void> {
   for (const [size, page] of pages) {
-    await page.screenshot({ path: `${DIRECTORY}/${name}-${size}.png`, fullPage: true });
+    await page.screenshot({ path: `${PICTURES}/${name}-${size}.png`, fullPage: true });
+    if (size !== 'wide') continue;
+    const headings = await page.locator('.view h2').allTextContents();
+    writeRecord(name, { release: VERSION, headings });
   }
 }
 
@@ -117,7 +119,7 @@ async function laboratory(browser: Browser): Promise<void> {
 const SUBJECTS = { laboratory, live, program };
 const wanted = process.argv.slice(2);
 
-await mkdir(DIRECTORY, { recursive: true });
+await mkdir(PICTURES, { recursive: true });
 const browser = await startBrowser();
 try {
   for (const [name, draw] of Object.entries(SUBJECTS)) {
