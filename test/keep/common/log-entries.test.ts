@@ -73,7 +73,8 @@ describe('keep, log entries', () => {
       '{"hold":2,"no":17,"pages":"}',
     ];
     for (const text of others) {
-      expect([parsePromotion(text), parseChunk(text)], text).to.deep.equal([undefined, undefined]);
+      expect(parsePromotion(text), text).to.equal(undefined);
+      expect(parseChunk(text), text).to.equal(undefined);
     }
   });
 
@@ -88,7 +89,8 @@ describe('keep, log entries', () => {
     fc.assert(
       fc.property(some, (text) => {
         const { epochs, answer, action } = applyEntry(held, text, 7);
-        expect([epochs, action]).to.deep.equal([held, undefined]);
+        expect(epochs).to.deep.equal(held);
+        expect(action).to.equal(undefined);
         expect(answer).to.match(/^\{"error":"this log belongs to a program that is kept/);
         expect(parseResponse(answer)).to.equal(undefined);
         expect(respondToEpochCheck(held, text)).to.equal(answer);
@@ -150,11 +152,9 @@ describe('keep, epochs', () => {
     ]);
     expect(epochs).to.include({ no: 2, has_files: true });
     const other_session = applyEntry(epochs, part(1, 3, 'x'), 8);
-    expect([
-      parseResponse(other_session.answer)?.type,
-      other_session.epochs,
-      other_session.action,
-    ]).to.deep.equal(['superseded', epochs, undefined]);
+    expect(parseResponse(other_session.answer)?.type).to.equal('superseded');
+    expect(other_session.epochs).to.deep.equal(epochs);
+    expect(other_session.action).to.equal(undefined);
   });
 
   it('apply a multi-chunk changeset atomically', () => {
@@ -188,7 +188,8 @@ describe('keep, epochs', () => {
       [0, 'superseded'],
     ] as const) {
       const { answer, epochs } = applyEntry(held, formatEpochCheck(epoch), 0);
-      expect([parseResponse(answer)?.type, epochs]).to.deep.equal([type, held]);
+      expect(parseResponse(answer)?.type).to.deep.equal(type);
+      expect(epochs).to.deep.equal(held);
       expect(respondToEpochCheck(held, formatEpochCheck(epoch))).to.equal(answer);
     }
     // A chunk that is sent as a read has no effect.

@@ -19,11 +19,14 @@ describe('keep, poller', () => {
     };
     const poller = new Poller({ active_ms: 50, quiet_ms: 500, after, poll: () => ++polls > 0 && is_busy });
     poller.start();
-    expect([pollsWithin(1_000), pollsWithin(1_000)]).to.deep.equal([20, 2]);
+    expect(pollsWithin(1_000)).to.equal(20);
+    expect(pollsWithin(1_000)).to.equal(2);
     poller.wake();
-    expect([pollsWithin(1_000), pollsWithin(1_000)]).to.deep.equal([20, 2]);
+    expect(pollsWithin(1_000)).to.equal(20);
+    expect(pollsWithin(1_000)).to.equal(2);
     is_busy = true;
-    expect([pollsWithin(500), pollsWithin(3_000)]).to.deep.equal([1, 60]);
+    expect(pollsWithin(500)).to.equal(1);
+    expect(pollsWithin(3_000)).to.equal(60);
     is_busy = false;
     pollsWithin(2_000);
     poller.stop();

@@ -9,9 +9,11 @@ describe('keep, database names', () => {
   const names = (...paths: string[]): DatabaseNames => new DatabaseNames(directory(), paths);
 
   it('must keep their order and spelling once they are confirmed', () => {
-    expect([names('b.db', 'a.db').fault, hasReplicated(directory())]).to.deep.equal([undefined, false]);
+    expect(names('b.db', 'a.db').fault).to.equal(undefined);
+    expect(hasReplicated(directory())).to.equal(false);
     names('a.db', 'b.db').confirm();
-    expect([names('a.db', 'b.db').fault, hasReplicated(directory())]).to.deep.equal([undefined, true]);
+    expect(names('a.db', 'b.db').fault).to.equal(undefined);
+    expect(hasReplicated(directory())).to.equal(true);
     for (const wrong of [names('b.db', 'a.db'), names('new/b.db', 'new/a.db'), names('a.db', 'c.db')]) {
       expect(wrong.fault).to.match(/has replicated a\.db, b\.db, in that order\..*--keep-renamed/);
     }

@@ -25,8 +25,10 @@ describe('keep, an initial database', () => {
     }
     const [one, same, other] = [await digest('one'), await digest('same'), await digest('other')];
     expect(one).to.match(/^[0-9a-f]{16}$/);
-    expect([same, other === one]).to.deep.equal([one, false]);
-    expect([await digest('empty'), await digest('missing')]).to.deep.equal(['', '']);
+    expect(same).to.deep.equal(one);
+    expect(other === one).to.equal(false);
+    expect(await digest('empty')).to.equal('');
+    expect(await digest('missing')).to.equal('');
   });
 
   it('is rejected above 8 GiB, and its digest can be aborted', async () => {
@@ -86,7 +88,8 @@ describe('keep, the digest of an initial database', () => {
     expect(await settled()).to.equal('');
     await sqlite.program.run(path, 'create table t (n)');
     initial.poll([path], true);
-    expect([initial.is_settled, initial.digests === '']).to.deep.equal([false, false]);
+    expect(initial.is_settled).to.equal(false);
+    expect(initial.digests === '').to.equal(false);
     expect(await settled()).to.equal(await digestOf(path, signal));
   });
 });

@@ -115,7 +115,8 @@ describe('keep, a database that the program writes instead of the replicated one
         const { find, release } = await marked(lock);
         const while_locked = find();
         release();
-        expect([while_locked, find()]).to.deep.equal([undefined, undefined]);
+        expect(while_locked).to.equal(undefined);
+        expect(find()).to.equal(undefined);
       });
     }
 

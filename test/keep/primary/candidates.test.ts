@@ -97,7 +97,8 @@ describe('keep, candidates for primary', () => {
       }
       return given;
     };
-    expect([transfers('starting', 0), transfers('paused', 0)]).to.deep.equal([[2], [2]]);
+    expect(transfers('starting', 0)).to.deep.equal([2]);
+    expect(transfers('paused', 0)).to.deep.equal([2]);
     expect(transfers('starting', 1), 'it is sending its data').to.deep.equal([]);
     expect(transfers('stopping', 0), 'it is switching over').to.deep.equal([]);
     expect(transfers('paused', 0, { node: 3 }), 'its epoch has ended').to.deep.equal([]);
@@ -110,7 +111,8 @@ describe('keep, candidates for primary', () => {
       const peers = { self: 1, members } as unknown as ReplicationPeers;
       return new Candidates(peers, () => undefined).proxyOfPrimary(0)?.epoch;
     };
-    expect([epochOfRoute(0, 3, 4), epochOfRoute(0, 4, 3)]).to.deep.equal([4, 4]);
+    expect(epochOfRoute(0, 3, 4)).to.equal(4);
+    expect(epochOfRoute(0, 4, 3)).to.equal(4);
     expect(epochOfRoute(3, 0, 0), 'its program has just stopped').to.equal(undefined);
   });
 

@@ -91,7 +91,8 @@ describe('keep, the log client of a node', () => {
     await untilInProcess();
     const pending = log_client.request('under way');
     log_client.close();
-    expect([await pending, await log_client.request('too late')]).to.deep.equal([undefined, undefined]);
+    expect(await pending).to.equal(undefined);
+    expect(await log_client.request('too late')).to.equal(undefined);
   });
 });
 

@@ -127,7 +127,8 @@ describe('keep, when the primary is replaced', () => {
     replica.run(1_000, { report: { session: clientId(8), runs: 0 } });
     expect(replica.monitor.has_seen_primary).to.equal(false);
     replica.run(1_000, { report: { runs: 0 } });
-    expect([replica.monitor.has_seen_primary, replica.monitor.served_ms]).to.eql([true, undefined]);
+    expect(replica.monitor.has_seen_primary).to.equal(true);
+    expect(replica.monitor.served_ms).to.equal(undefined);
   });
 
   it('forgets single stalls, and adds up frequent ones', () => {

@@ -20,7 +20,8 @@ describe('keep, the limit on restarts that set files aside', () => {
   });
 
   it('delays no run if nothing is set aside, or if the runs last for half an hour', () => {
-    expect([runsPerDay(60_000, 0), runsPerDay(DAY_MS / 48, 1)]).to.eql([1_440, 48]);
+    expect(runsPerDay(60_000, 0)).to.equal(1_440);
+    expect(runsPerDay(DAY_MS / 48, 1)).to.equal(48);
   });
 
   it('names the cause and the remedy', () => {

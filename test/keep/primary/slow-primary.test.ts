@@ -128,7 +128,8 @@ describe('keep, a slow primary', () => {
   ] as const) {
     it(`stays if ${title}`, () => {
       const primary = new Primary();
-      expect([primary.run(600_000, situation), primary.reason]).to.eql([undefined, reason]);
+      expect(primary.run(600_000, situation)).to.equal(undefined);
+      expect(primary.reason).to.eql(reason);
     });
   }
 
@@ -148,6 +149,8 @@ describe('keep, a slow primary', () => {
       expect(primary.run(ms, situation), 'a second switchover').to.equal(undefined);
       return primary.policy.needs_failover;
     };
-    expect([after(10_000), after(500), after(500, { eligible: [] })]).to.eql([false, true, false]);
+    expect(after(10_000)).to.equal(false);
+    expect(after(500)).to.equal(true);
+    expect(after(500, { eligible: [] })).to.equal(false);
   });
 });

@@ -334,7 +334,8 @@ describe('keep, the state machine of the primary', () => {
     for (let i = 0; i < 5; i++) {
       expect(apply(state, { type: 'restart' })).to.deep.equal([{ type: 'stop' }]);
       apply(state, { type: 'ended' }, captured());
-      expect([apply(state, responded()), isFailing(state)]).to.deep.equal([[{ type: 'start' }], false]);
+      expect(apply(state, responded())).to.deep.equal([{ type: 'start' }]);
+      expect(isFailing(state)).to.equal(false);
     }
   });
 
@@ -344,10 +345,13 @@ describe('keep, the state machine of the primary', () => {
       apply(state, { type: 'ended' }, captured());
       return apply(state, responded());
     };
-    expect([again(), again()]).to.deep.equal([[{ type: 'start' }], [{ type: 'start' }]]);
-    expect([again(), isFailing(state)]).to.deep.equal([[], true]);
+    expect(again()).to.deep.equal([{ type: 'start' }]);
+    expect(again()).to.deep.equal([{ type: 'start' }]);
+    expect(again()).to.deep.equal([]);
+    expect(isFailing(state)).to.equal(true);
     apply(state, { type: 'timer', timer: 'steady' }, captured());
-    expect([apply(state, responded()), isFailing(state)]).to.deep.equal([[{ type: 'start' }], false]);
+    expect(apply(state, responded())).to.deep.equal([{ type: 'start' }]);
+    expect(isFailing(state)).to.equal(false);
   });
 
   it('retries a failing program after one second, and doubles the delay', () => {
@@ -364,7 +368,8 @@ describe('keep, the state machine of the primary', () => {
       const timer = effects.find((effect) => effect.type === 'set-timer' && effect.timer === 'backoff');
       delays.push(timer?.type === 'set-timer' ? timer.after_ms / 1_000 : 0);
       if (timer === undefined) continue;
-      expect([state.program, isFailing(state)]).to.deep.equal(['none', true]);
+      expect(state.program).to.equal('none');
+      expect(isFailing(state)).to.equal(true);
       apply(state, { type: 'timer', timer: 'backoff' }, captured());
       expect(apply(state, responded())).to.deep.equal([{ type: 'start' }]);
     }
@@ -376,17 +381,17 @@ describe('keep, the state machine of the primary', () => {
     const prepare = { type: 'prepare', epoch: 1, is_first: false };
     apply(state, { type: 'session', session: 7 });
     expect(apply(state, { type: 'epoch', epochs: MINE })).to.deep.equal([prepare]);
-    expect([apply(state, { type: 'unprepared', epoch: 1 }), isFailing(state)]).to.deep.equal([[], true]);
-    expect([apply(state, { type: 'timer', timer: 'prepare' }), isFailing(state)]).to.deep.equal([
-      [prepare],
-      false,
-    ]);
+    expect(apply(state, { type: 'unprepared', epoch: 1 })).to.deep.equal([]);
+    expect(isFailing(state)).to.equal(true);
+    expect(apply(state, { type: 'timer', timer: 'prepare' })).to.deep.equal([prepare]);
+    expect(isFailing(state)).to.equal(false);
     // Any number of retries is allowed, because the program itself has not failed.
     for (let i = 0; i < 5; i++) {
       apply(state, { type: 'unprepared', epoch: 1 }, { type: 'timer', timer: 'prepare' });
     }
     apply(state, { type: 'prepared', epoch: 1 }, captured());
-    expect([apply(state, responded()), isFailing(state)]).to.deep.equal([[{ type: 'start' }], false]);
+    expect(apply(state, responded())).to.deep.equal([{ type: 'start' }]);
+    expect(isFailing(state)).to.equal(false);
   });
 
   it('as the leader, promotes no other member while the primary is within its grace period', () => {

@@ -46,7 +46,8 @@ describe('keep: the volume monitor', () => {
     const volumes = [top(), join(top(), 'missing')].map((directory) => ({ name: directory, directory }));
     const monitor = new VolumeMonitor({ volumes: () => volumes, log: () => undefined });
     for (let i = 0; i <= POLLS_PER_CHECK; i++) await monitor.poll();
-    expect([monitor.problem, readdirSync(top())]).to.deep.equal([undefined, []]);
+    expect(monitor.problem).to.equal(undefined);
+    expect(readdirSync(top())).to.deep.equal([]);
   });
 
   for (const [title, demandAt, probes, checks] of [
@@ -81,7 +82,8 @@ describe('keep: the volume monitor', () => {
       for (; second < POLLS_PER_PROBE; second++) await monitor.poll();
       const count = (call: string): number => calls.filter((one) => one === call).length;
       // Each volume is checked, but only one per device is flushed.
-      expect([count('flush'), count('check')]).to.deep.equal([probes, 2 * checks]);
+      expect(count('flush')).to.deep.equal(probes);
+      expect(count('check')).to.deep.equal(2 * checks);
     });
   }
 
@@ -100,7 +102,8 @@ describe('keep: the volume monitor', () => {
     const [monitor] = monitorWith(onCall, undefined, timer);
     for (let i = 0; i <= 10 * POLLS_PER_PROBE; i++) await monitor.poll();
     timer.tick();
-    expect([timer.pace, timer.is_in_doubt]).to.deep.equal(['moderate', false]);
+    expect(timer.pace).to.equal('moderate');
+    expect(timer.is_in_doubt).to.equal(false);
     durations_ms['check'] = 300;
     for (let i = 0; i < POLLS_PER_CHECK; i++) await monitor.poll();
     expect(timer.is_in_doubt).to.equal(true);
@@ -126,7 +129,8 @@ describe('keep: the volume monitor', () => {
     const checking = monitor.poll();
     await eventually('the check', () => thaw, { poll_ms: 1 });
     for (let i = 0; i < DEADLINE_POLLS; i++) await monitor.poll();
-    expect([monitor.is_hung, monitor.problem?.includes('frozen')]).to.deep.equal([true, true]);
+    expect(monitor.is_hung).to.equal(true);
+    expect(monitor.problem?.includes('frozen')).to.equal(true);
     thaw!();
     await checking;
     expect(monitor.problem).to.equal(undefined);

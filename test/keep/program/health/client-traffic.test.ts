@@ -26,7 +26,8 @@ describe("keep: the clients' traffic", () => {
     traffic.setRunning(true);
     traffic.note(800, 500);
     now_ms = 119_000;
-    expect([traffic.recent_delay?.p99_ms, traffic.recent_total?.p99_ms]).to.deep.equal([500, 800]);
+    expect(traffic.recent_delay?.p99_ms).to.equal(500);
+    expect(traffic.recent_total?.p99_ms).to.equal(800);
     now_ms = 120_000;
     expect(traffic.recent_delay).to.equal(null);
     now_ms = 1e10;

@@ -5,7 +5,8 @@ describe('keep, the ignore patterns that a primary adopts before a switchover', 
   const adopted = (...patterns: string[]): unknown => patternsToAdopt(formatPatterns(patterns), ['a/', 'b/']);
 
   it('are those of a successor that has removed some', () => {
-    expect([adopted('b/'), adopted()]).to.deep.equal([['b/'], []]);
+    expect(adopted('b/')).to.deep.equal(['b/']);
+    expect(adopted()).to.deep.equal([]);
   });
 
   it('are not those that it already has', () => {
@@ -13,7 +14,8 @@ describe('keep, the ignore patterns that a primary adopts before a switchover', 
   });
 
   it('never include a new one, with which the last cut would omit writes', () => {
-    expect([adopted('a/', 'b/', 'c/'), adopted('a/', '/b/')]).to.deep.equal([undefined, undefined]);
+    expect(adopted('a/', 'b/', 'c/')).to.equal(undefined);
+    expect(adopted('a/', '/b/')).to.equal(undefined);
   });
 
   it('are not taken from a missing or malformed report', () => {

@@ -183,7 +183,8 @@ describe('keep, the supervisor', () => {
         expect(ended).to.deep.equal([]);
         writeFileSync(join(directory(), 'may-exit'), '');
         await end();
-        expect([has('stopped'), isAlive(pid)]).to.deep.equal([true, false]);
+        expect(has('stopped')).to.equal(true);
+        expect(isAlive(pid)).to.equal(false);
       });
 
       it('ends when its node is killed', async () => {
