@@ -81,7 +81,7 @@ function withStaleReads(seed: number): Plan {
 
 /** A node stops and misses writes. It is already campaigning when the others return from a power failure. */
 const LAGGING_CANDIDATE: Plan = {
-  ...{ seed: 12, nodes: 3, has_app: true, prehistory: 0, duration_ms: 12_000, timers_first: 0, skew: 0 },
+  ...{ seed: 10, nodes: 3, has_app: true, prehistory: 0, duration_ms: 12_000, timers_first: 0, skew: 0 },
   ...{ network: CALM_NETWORK, disk: { least_ms: 20, most_ms: 50 } },
   actions: [
     { kind: 'version', node: 2, version: 0, how: 'stop', down_ms: 3_000, at_ms: 3_000 },
@@ -153,8 +153,8 @@ describe('simulated stops and application upgrades', function () {
 
   for (const [cluster, plan, mutant] of [
     ['three voters', hiddenActivation(2, 3), 'activation_stays_hidden'],
-    ['a pair', hiddenActivation(6, 2), 'claim_ignores_activation'],
-    ['three voters with stale reads', withStaleReads(2), 'stale_reads_unguarded'],
+    ['a pair', hiddenActivation(4, 2), 'claim_ignores_activation'],
+    ['three voters with stale reads', withStaleReads(6), 'stale_reads_unguarded'],
   ] as const) {
     it(`an activation on one disk of ${cluster} cannot change a later response`, async () => {
       const { failure, counters } = await simulate(plan);

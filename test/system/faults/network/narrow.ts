@@ -32,7 +32,8 @@ const NARROW: Case = {
 const LOSSY = { writers: 1, value_bytes: 60_000, most_copies: 1.8 };
 
 const CASES: Record<string, Case> = {
-  '5 Mbit/s': { ...NARROW, writes_each: 30 },
+  // More writers would wait for a second with five nodes, and the link trials would then count as copies.
+  '5 Mbit/s': { ...NARROW, writers: 5, writes_each: 40 },
   '30 ms with 1% loss': { ...LOSSY, profile: PROFILES.lossy_regions, writes_each: 100 },
   '150 ms with 1% loss': { ...LOSSY, profile: PROFILES.lossy_world, writes_each: 25 },
 };
