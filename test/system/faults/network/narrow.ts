@@ -38,6 +38,9 @@ const CASES: Record<string, Case> = {
   '150 ms with 1% loss': { ...LOSSY, profile: PROFILES.lossy_world, writes_each: 25 },
 };
 
+/** The greetings, Heartbeats and link probes from one node to another, while the log grows. */
+const BACKGROUND_BYTES_PER_MS = 8;
+
 interface Variant {
   readonly nodes: number;
   readonly default_times: boolean;
@@ -72,11 +75,14 @@ async function run({ start }: World, load: Case, variant: Variant): Promise<void
   const leader = await all.leader();
   await links.set({ ...load.profile, client_round_trip_ms }, all.nodes.indexOf(leader));
   const before_bytes = await links.sentBytes();
+  const from_ms = performance.now();
   await expectSameTerm(leader, () => write('steady', load.writes_each));
   // A distant client's request and its echoed response pass the emulator too.
   const paths = nodes - 1 + (client_round_trip_ms === undefined ? 0 : 2);
   const needed_bytes = paths * load.writers * load.writes_each * load.value_bytes;
-  expect(((await links.sentBytes()) - before_bytes) / needed_bytes, 'copies').to.be.below(load.most_copies);
+  const background_bytes = nodes * (nodes - 1) * BACKGROUND_BYTES_PER_MS * (performance.now() - from_ms);
+  const sent_bytes = (await links.sentBytes()) - before_bytes - background_bytes;
+  expect(sent_bytes / needed_bytes, 'copies').to.be.below(load.most_copies);
 
   const during_failover = write('failover', 2);
   await leader.kill();
