@@ -126,7 +126,7 @@ describe('an application whose commits the node chooses', function () {
 
   for (const [how, rollOut] of Object.entries(ROLLOUTS)) {
     const declare = how === 'all nodes at once' ? itUnless(skip) : itSlowUnless(skip);
-    // The existing database has no token, so the program reports it as empty.
+    // The existing database has no token.
     declare(`can replace a version that passes first, and be rolled back, on ${how}`, async () => {
       const site = await open(referenceProgram());
       for (const program of [guideProgram(), referenceProgram()]) {
@@ -135,6 +135,29 @@ describe('an application whose commits the node chooses', function () {
       }
     });
   }
+
+  itUnless(skip)('does not replay the log into the database of a version without snapshots', async () => {
+    const old = substitute(referenceProgram(), ['save=save, load=load, ', '']);
+    const site = new BankSite(await cluster(BANK_CLUSTER), bank(old));
+    await site.open();
+    await expectAgreement(site);
+    const { follower } = await site.cluster.roles();
+    await site.stop(follower);
+    await site.start(follower, { 'app.py': guideProgram() });
+    const isDecided = async (): Promise<true | undefined> =>
+      (await site.storedBalance(follower)) > site.balance ||
+      JSON.stringify((await follower.status()) ?? {}).includes('database away') ||
+      undefined;
+    await eventually('a refusal or a replay', isDecided);
+    expect(await site.storedBalance(follower)).to.equal(site.balance);
+
+    // The remedy that the status prints.
+    await site.stop(follower);
+    rmSync(site.directoryOf(follower), { recursive: true });
+    await site.start(follower, { 'app.py': guideProgram() });
+    await site.untilReady(follower);
+    await expectAgreement(site);
+  });
 
   itUnless(skip)('is rehearsed on a backup, unless its database would be replayed into', async () => {
     const site = await open(guideProgram());
