@@ -78,6 +78,10 @@ describe('integration: the applications of docs/guides/applications.md', functio
       expect(await deposit()).to.equal('ann has 100');
       const { leader, follower } = await all.roles();
       await follower.until('an active version', ({ deciding }) => typeof deciding === 'string');
+      // Without a snapshot, the successor could not replace the shared database.
+      for (const node of all.nodes) {
+        await node.until('the first snapshot', ({ snapshots }) => snapshots?.kept.length === 1);
+      }
       // The leader saves a snapshot as it stops, from which the standby would start.
       await leader.process.end('SIGTERM');
       expect(await deposit()).to.equal('ann has 200');
