@@ -101,6 +101,7 @@ describe('decoding a line from a node', () => {
     called: '',
     outcome: '',
     answer: '',
+    commit: '',
   };
 
   it('fills in omitted zero values', () => {
