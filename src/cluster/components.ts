@@ -6,6 +6,7 @@
  *     Tiebreaker    lets one of two voters continue alone, if the node has a bucket for that
  */
 import type { AgentIndex } from '../core/types/ids.js';
+import type { Driver } from '../driver/driver.js';
 import { Members, type MembersOptions } from './members/members.js';
 import { Tiebreaker, type TiebreakerOptions } from './tiebreaker/tiebreaker.js';
 
@@ -28,6 +29,7 @@ export interface ClusterComponentsOptions extends Omit<
   MembersOptions,
   'drainCalls' | 'scanSuccessors' | 'clockAhead_ms' | 'pair' | 'whyNotReadmit'
 > {
+  readonly driver: Pick<Driver, 'dispatch' | 'is_proposal_in_transit'>;
   /** A function, because the application's components are created after these. */
   readonly app: () => ClusterApp;
   /** Undefined if the node has no tiebreaker. */
@@ -82,6 +84,7 @@ function newTiebreaker(options: ClusterComponentsOptions, parts: TiebreakerParts
     randomHex,
     log,
     dispatch: (event) => driver.dispatch(event),
+    isProposalInTransit: () => driver.is_proposal_in_transit,
     isFit: () => !parts.isProgramFailing() && app().is_fit,
     command: peers.command,
     after: time.after,

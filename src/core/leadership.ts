@@ -193,6 +193,9 @@ export function onCampaignTimer(agent: AgentState, out: Outbox): void {
 export function onProgressTimer(agent: AgentState, out: Outbox, is_in_transit: boolean): void {
   const { term } = agent.proposer;
   if (term === undefined) return;
+  if (election.shouldYield(agent)) {
+    return stepDownAndWait(agent, out, 'another voter has many entries that it is still fetching');
+  }
   const lacks = agent.learner.committed < term.gap;
   const has_work = lacks || term.in_flight.size > 0 || !proposer.isSettled(term);
   const stalled = election.hasStalled(agent, has_work && !is_in_transit);

@@ -63,7 +63,7 @@ import type {
 import { ProposalDeferral } from './proposal-deferral.js';
 import { RetransmissionInterval } from './retransmission-interval.js';
 import { Timers } from './timers.js';
-import { isInTransit } from './transit.js';
+import { cloggedVoters, isInTransit } from './transit.js';
 import { traceEffect, traceEvent } from './trace.js';
 import { FlushAllowance } from './flush-allowance.js';
 
@@ -242,6 +242,10 @@ export class Driver {
   #onTimer(timer: TimerName): void {
     const { state, ports } = this.#options;
     const { leader_timeout_ms } = state.config;
+    // The oldest proposal is about to be sent on the new connections.
+    if (timer === 'progress' && this.#replaceCloggedConnections()) {
+      return this.dispatch({ type: 'timer', timer, is_in_transit: true });
+    }
     const flush_ms = (): number => ports.quorumFlush_ms?.() ?? 0;
     const extension_ms =
       timer === 'progress' && this.#attachments?.prolongsProgress() === true
@@ -249,6 +253,20 @@ export class Driver {
         : this.#allowance.extend(timer, state.election, flush_ms, leader_timeout_ms);
     if (extension_ms > 0) return this.#timers.set(timer, extension_ms, extension_ms);
     this.dispatch({ type: 'timer', timer, ...(this.#isInTransit(timer) && { is_in_transit: true }) });
+  }
+
+  /** Returns whether there were any. */
+  #replaceCloggedConnections(): boolean {
+    const { connections } = this.#options.ports;
+    if (connections === undefined) return false;
+    const voters = cloggedVoters(this.#options.state, connections);
+    for (const voter of voters) connections.reconnect(voter);
+    return voters.length > 0;
+  }
+
+  /** Whether this leader's oldest proposal, or an attachment, is still on its way to the voters. */
+  get is_proposal_in_transit(): boolean {
+    return this.#isInTransit('progress');
   }
 
   #isInTransit(timer: TimerName): boolean {

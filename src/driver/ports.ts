@@ -99,6 +99,8 @@ export interface ClientPort {
 export interface PeerConnections {
   isSending(to: AgentIndex, round: number, entry: number): boolean;
   isReceiving(from: AgentIndex, entry: number): boolean;
+  isClogged(to: AgentIndex, committed: number): boolean;
+  reconnect(to: AgentIndex): void;
 }
 
 /**

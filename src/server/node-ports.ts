@@ -2,7 +2,7 @@ import { nameOf, type Address } from '../core/types/address.js';
 import type { AgentIndex } from '../core/types/ids.js';
 import type { AgentState } from '../core/state/state.js';
 import type { Clock } from '../driver/clock.js';
-import type { Ports } from '../driver/ports.js';
+import type { PeerConnections, Ports } from '../driver/ports.js';
 import type { AgentSocket } from '../net/agents/agent-socket.js';
 import { probePort } from '../net/common/probe-port.js';
 import type { LocalEndpoint } from '../net/common/hosts.js';
@@ -20,7 +20,7 @@ export interface NodePortsOptions {
   /** This node's resolved listen address. */
   readonly here: LocalEndpoint;
   readonly clock: Clock;
-  readonly socket: Pick<AgentSocket, 'flush' | 'drain' | 'isSending' | 'isReceiving'>;
+  readonly socket: Pick<AgentSocket, 'flush' | 'drain'> & PeerConnections;
   readonly peers: Pick<Ports, 'send'> & { flush_ms(): number };
 }
 

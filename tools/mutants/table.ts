@@ -121,6 +121,15 @@ export const PROTOCOL_MUTANTS = {
     'A leader that receives no votes does not step down while its retransmissions are in transit.',
     ['net/agents/large-value-sender', 'repeats < AWAITED_TRANSMISSIONS', '($on || $&)'],
   ],
+  lagging_leader_stays: [
+    'A voter that lags campaigns like any other, and as the leader fetches the log however long that takes.',
+    ['core/liveness/election', 'is_behind ? 2', '!$on && $&'],
+    ['core/leadership', 'election.shouldYield(agent)', '!$on && $&'],
+  ],
+  chosen_backlog_retained: [
+    'The open proposals wait behind the chosen ones in the connection to a voter that has become necessary.',
+    ['driver/transit', 'expectsQuorum(state, isUnhindered)', '$on || $&'],
+  ],
   interval_without_back_off: [
     'The retransmission interval stays short while nothing is chosen.',
     ['driver/retransmission-interval', 'this.#last?.committed === learner.committed', '!$on && $&'],

@@ -71,6 +71,8 @@ export interface TiebreakerOptions {
   readonly journal: string;
   readonly peers: Pick<Peers, 'peerState' | 'journalOf' | 'whyNotAll'>;
   readonly dispatch: (event: Event) => void;
+  /** Whether this node leads, and its oldest proposal is still on its way. */
+  readonly isProposalInTransit: () => boolean;
   /** Whether this node's application or replica could serve clients. */
   readonly isFit: () => boolean;
   /** Whether its latest writes were slow. */
@@ -325,7 +327,8 @@ export class Tiebreaker {
     const { state, peers, sharedFlush_ms, isRetained, now_ms, log } = this.#options;
     const other = this.#other;
     const is_peer_retained = other !== undefined && isRetained(other.id);
-    this.#detector.tick(this.#peer, { flush_ms: sharedFlush_ms(), is_peer_retained });
+    const is_in_transit = this.#options.isProposalInTransit();
+    this.#detector.tick(this.#peer, { flush_ms: sharedFlush_ms(), is_peer_retained, is_in_transit });
     const other_of_pair = this.#other_of_pair;
     this.#watch.tick(other_of_pair !== undefined && !peers.peerState(indexOf(other_of_pair)).is_present);
     const demoted = this.#membership.members.find(({ demoted_ms }) => demoted_ms !== undefined);

@@ -19,8 +19,6 @@ const STALLED_PEER = [4, 8] as const;
 const UNSEEN_PEER = 9;
 /** A node that could not serve lets its peer win, but is better than no node. */
 const INELIGIBLE = 25;
-/** A slow network may need this long for large values. */
-const LARGE_VALUE = 12;
 
 /**
  * If both disks are slow, neither voter is at fault, and the waits allow for the flushes of a commit or an
@@ -64,14 +62,18 @@ export class FailureDetector {
 
   /**
    * `peer` is undefined unless this node is one of two voters. `flush_ms` is that of the faster one, and
-   * `is_peer_retained` means that the peer is a primary that is not to be replaced.
+   * `is_peer_retained` means that the peer is a primary that is not to be replaced. A proposal that
+   * `is_in_transit` to the peer has not stalled.
    */
-  tick(peer: PeerState | undefined, { flush_ms = 0, is_peer_retained = false } = {}): void {
+  tick(
+    peer: PeerState | undefined,
+    { flush_ms = 0, is_peer_retained = false, is_in_transit = false } = {},
+  ): void {
     const { state } = this;
     this.#flush_timeouts = flush_ms / state.config.leader_timeout_ms;
     const leader = knownLeader(state);
     if (leader !== undefined) this.#led_last = leader === state.config.self;
-    const is_stalled = this.#tickProgress();
+    const is_stalled = this.#tickProgress(is_in_transit);
     const has_failed =
       peer !== undefined &&
       (this.isUnreachable(peer) ||
@@ -114,13 +116,14 @@ export class FailureDetector {
   }
 
   /** Returns whether this node leads and its outstanding entries are not being chosen. */
-  #tickProgress(): boolean {
+  #tickProgress(is_in_transit: boolean): boolean {
     const { term } = this.state.proposer;
     const { committed } = this.state.learner;
     const has_work = term !== undefined && (term.in_flight.size > 0 || committed < term.gap);
-    this.#idle_ticks = has_work && committed === this.#committed ? this.#idle_ticks + 1 : 0;
+    const is_waiting = has_work && !is_in_transit && committed === this.#committed;
+    this.#idle_ticks = is_waiting ? this.#idle_ticks + 1 : 0;
     this.#committed = committed;
-    const limit = ((term?.large_length ?? 0) > 0 ? LARGE_VALUE : 1) + COMMIT_FLUSHES * this.#flush_timeouts;
+    const limit = 1 + COMMIT_FLUSHES * this.#flush_timeouts;
     return this.#idle_ticks >= limit * TICKS_PER_TIMEOUT;
   }
 }

@@ -10,10 +10,21 @@ import { runsActiveVersion } from '../state/versions.js';
  * Liveness: tracks the leader and decides when to campaign (spec.md, "Liveness"). Safety does not depend on
  * this file, which only determines when campaigns and terms start and end.
  */
-type ElectionContext = Pick<AgentState, 'config' | 'election' | 'proposer' | 'learner' | 'clients'>;
+type ElectionContext = Pick<
+  AgentState,
+  'config' | 'election' | 'proposer' | 'learner' | 'clients' | 'catchup'
+>;
 
 /** A leader steps down after this many leader timeouts without progress. */
 const MAX_STALLED_TICKS = 2;
+
+/**
+ * A new leader fetches missing entries for this many leader timeouts. If the rest would then take more than
+ * `MAX_FETCH_TICKS`, it yields, at most `MAX_YIELDS` times in a row: the voter that has them may be unable to lead.
+ */
+const MIN_FETCH_TICKS = 3;
+const MAX_FETCH_TICKS = 10;
+const MAX_YIELDS = 3;
 
 /**
  * At startup a leader may already exist, so the agent waits for one leader timeout, unless it is the only
@@ -108,6 +119,7 @@ export function onLeaderMessage(agent: ElectionContext, out: Outbox, from: Agent
   election.confirmed = true;
   election.failures = 0;
   if (is_new_leader) {
+    election.yields &&= 0;
     out.clearTimer('election');
     out.push({ type: 'follow', leader: from });
   }
@@ -172,13 +184,17 @@ export function hasReadyApp({
 /**
  * Schedules an election after a random delay: up to 200 ms by default, doubled by each failed campaign up to
  * 3.2 s. An agent whose application is not ready waits another 200 ms, so that agents with a ready
- * application campaign first.
+ * application campaign first. One that is missing chosen entries waits another 400 ms, which also covers the
+ * distance that may have made it lag.
  */
 export function scheduleElection(agent: ElectionContext, out: Outbox): void {
   const { config, election } = agent;
   if (isAlone(agent)) return out.setTimer('election', 0);
   const longest_ms = Math.min(config.election_wait_ms * backOff(election), config.max_election_wait_ms);
-  const least_ms = hasReadyApp(agent) ? 0 : config.election_wait_ms;
+  const is_behind = [...agent.catchup.commit_indexes.values()].some(
+    (index) => index > agent.learner.committed,
+  );
+  const least_ms = config.election_wait_ms * ((hasReadyApp(agent) ? 0 : 1) + (is_behind ? 2 : 0));
   out.setTimer('election', least_ms + 1, least_ms + Math.max(1, longest_ms));
 }
 
@@ -233,4 +249,23 @@ export function hasStalled(agent: AgentState, has_work: boolean): 'no-progress' 
   election.idle_ticks = diskWaits || is_stalled ? election.idle_ticks + 1 : 0;
   if (election.idle_ticks <= MAX_STALLED_TICKS) return undefined;
   return diskWaits ? 'silent-disk' : 'no-progress';
+}
+
+/**
+ * Whether a new leader should yield to a voter that has the entries which it is still fetching. No client is
+ * served until it has them, which can take minutes on the link that made it lag. Call at each `progress` tick.
+ */
+export function shouldYield({ election, learner, proposer: { term } }: AgentState): boolean {
+  if (term === undefined) return false;
+  const missing = term.gap - learner.committed;
+  if (missing <= 0) {
+    election.yields &&= 0;
+    return false;
+  }
+  term.fetch_ticks = (term.fetch_ticks ?? 0) + 1;
+  // A fetch that delivers nothing is a stall.
+  const is_slow = term.gained > 0 && missing > (MAX_FETCH_TICKS * term.gained) / term.fetch_ticks;
+  if (!is_slow || term.fetch_ticks < MIN_FETCH_TICKS || (election.yields ?? 0) >= MAX_YIELDS) return false;
+  election.yields = (election.yields ?? 0) + 1;
+  return true;
 }

@@ -39,6 +39,8 @@ export interface ElectionState {
   /** The values of `gained` and `durable` at the last `progress` tick. */
   gained: number;
   durable: number;
+  /** How often this agent has yielded the leadership since a leader last served. */
+  yields?: number;
 }
 
 export function newElection(): ElectionState {

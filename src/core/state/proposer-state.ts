@@ -82,6 +82,8 @@ export interface LeaderState {
    * entries chosen above it do not count, because no client can get a response until the gap is filled.
    */
   gained: number;
+  /** The `progress` ticks at which entries below `gap` were missing. */
+  fetch_ticks?: number;
 }
 
 /** A proposal that is not chosen yet. Its decree never changes within the term. */

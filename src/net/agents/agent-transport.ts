@@ -255,6 +255,17 @@ export class AgentTransport {
     return peer?.largeReceiver.is_delivering === true && peer.streamed_entry < entry;
   }
 
+  /** Whether new proposals for the peer would wait behind a backlog of those below `committed`. */
+  isClogged(to: AgentIndex, committed: number): boolean {
+    return this.#peers.find(to)?.largeSender.isClogged(committed, this.#now_ms()) === true;
+  }
+
+  /** Discards what the connection to the peer holds, and requests a new one. */
+  reconnect(to: AgentIndex): void {
+    this.#peers.find(to)?.largeSender.close();
+    this.reaches(to);
+  }
+
   /** Whether messages for the peer queue up in its connection. */
   hasBacklog(to: AgentIndex): boolean {
     return this.#peers.find(to)?.largeSender.hasBacklog(this.#now_ms()) === true;

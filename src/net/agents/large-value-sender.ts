@@ -53,6 +53,9 @@ const UNCOUNTED_MS = 2_000;
  */
 const AWAITED_TRANSMISSIONS = 2;
 
+/** Replacing a connection takes a few round trips, so a shorter lag is not worth it. */
+const CLOGGED_MS = 1_000;
+
 /** The local end of a connection opened by a peer. */
 export interface StreamEnd {
   /** The remote `ADDRESS:PORT`. */
@@ -116,7 +119,7 @@ export class LargeValueSender {
 
   #acknowledge(received_bytes: number | undefined, now_ms: number): void {
     const in_transit = this.#in_transit;
-    in_transit.acknowledge(received_bytes ?? in_transit.writtenBefore(now_ms - UNCOUNTED_MS));
+    in_transit.acknowledge(received_bytes ?? in_transit.writtenBefore(now_ms - UNCOUNTED_MS), now_ms);
     this.#active_ms = now_ms;
     this.#unproven_ms = received_bytes === undefined || in_transit.is_empty ? undefined : now_ms;
   }
@@ -151,11 +154,16 @@ export class LargeValueSender {
     return this.#isBusy(now_ms) && this.#in_transit.has_backlog;
   }
 
+  /** Whether the connection lags, and is still sending proposals that were chosen without its peer. */
+  isClogged(committed: number, now_ms: number): boolean {
+    return this.#isBusy(now_ms) && this.#in_transit.startsWithChosen(committed, now_ms - CLOGGED_MS);
+  }
+
   #isBusy(now_ms: number): boolean {
     const in_transit = this.#in_transit;
     if (in_transit.is_empty || !this.isOpen(now_ms)) return false;
     const is_quiet = this.#unproven_ms === undefined && now_ms - this.#active_ms >= QUIET_MS;
-    if (is_quiet) in_transit.acknowledge(in_transit.written_bytes);
+    if (is_quiet) in_transit.acknowledge(in_transit.written_bytes, now_ms);
     return !is_quiet;
   }
 

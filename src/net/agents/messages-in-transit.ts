@@ -6,6 +6,9 @@
  */
 import { MessageType, type PeerMessage } from '../../core/types/message.js';
 
+/** A write that takes this much longer than the fastest one is waiting in a queue. */
+const BACKLOG_MS = 100;
+
 /** Messages of one type and round, for the entries from `first` to `last`. Those three identify a message. */
 export interface MessageRange {
   readonly type: MessageType;
@@ -35,9 +38,9 @@ export class MessagesInTransit {
   written_bytes = 0;
   /** Oldest first. */
   #writes: Write[] = [];
-  /** `written_bytes` at the previous acknowledgement. */
-  #due_bytes = 0;
-  /** Whether data that was written before the previous acknowledgement was still missing at the last one. */
+  /** The shortest time from a write to its acknowledgement, which is about the round trip. */
+  #least_ms = Infinity;
+  /** Whether the last acknowledgement omitted a write that should have arrived by then. */
   has_backlog = false;
 
   get is_empty(): boolean {
@@ -54,10 +57,20 @@ export class MessagesInTransit {
     return this.#writes.findLast(({ at_ms }) => at_ms < time_ms)?.end_bytes ?? 0;
   }
 
-  acknowledge(received_bytes: number): void {
+  acknowledge(received_bytes: number, now_ms: number): void {
+    const last = this.#writes.findLast(({ end_bytes }) => end_bytes <= received_bytes);
+    if (last !== undefined) this.#least_ms = Math.min(this.#least_ms, now_ms - last.at_ms);
     this.#writes = this.#writes.filter(({ end_bytes }) => end_bytes > received_bytes);
-    this.has_backlog = received_bytes < this.#due_bytes;
-    this.#due_bytes = this.written_bytes;
+    const round_trip_ms = Number.isFinite(this.#least_ms) ? this.#least_ms : 0;
+    this.has_backlog = now_ms - (this.#writes[0]?.at_ms ?? now_ms) > round_trip_ms + BACKLOG_MS;
+  }
+
+  /** Whether the oldest write is from before this time, and has only proposals below `committed`. */
+  startsWithChosen(committed: number, before_ms: number): boolean {
+    const [oldest] = this.#writes;
+    const isChosen = ({ type, last }: MessageRange): boolean =>
+      type === MessageType.AcceptRequest && last < committed;
+    return oldest !== undefined && oldest.at_ms < before_ms && oldest.ranges.every(isChosen);
   }
 
   holds(type: MessageType, round: number, entry: number): boolean {

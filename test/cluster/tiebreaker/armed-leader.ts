@@ -39,6 +39,7 @@ export function armedLeader(peer: PeerState, options: Partial<TiebreakerOptions>
     journal: 'journal',
     peers: { peerState: () => world.peer, journalOf: () => 'other', whyNotAll: () => undefined },
     dispatch: ({ type }) => void events.push(type),
+    isProposalInTransit: () => false,
     isFit: () => true,
     backup: () => '',
     command: (words) => words,

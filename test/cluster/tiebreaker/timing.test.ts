@@ -1,7 +1,12 @@
 import { expect } from 'chai';
 import type { PeerChecks } from '../../../src/cluster/members/link-monitor.js';
 import { NOTHING_REPORTED, type PeerState } from '../../../src/cluster/members/peer-state.js';
-import { FailureDetector, whyNotRecovered } from '../../../src/cluster/tiebreaker/timing.js';
+import {
+  TICKS_PER_TIMEOUT,
+  FailureDetector,
+  whyNotRecovered,
+} from '../../../src/cluster/tiebreaker/timing.js';
+import { ask, hello } from '../../support/make.js';
 import { OneAgent } from '../../support/one-agent.js';
 
 const HEALTHY: PeerChecks = {
@@ -22,6 +27,17 @@ function hasFailure(peer: PeerState): boolean {
   detector.tick(peer);
   return detector.has_failure;
 }
+
+describe('the leader of a pair', () => {
+  it('finds no failure while its oldest proposal is in transit, but does a timeout later', () => {
+    const leader = new OneAgent(0, 2).lead().client(1, hello()).client(1, ask(1, 'value'));
+    const detector = new FailureDetector(leader.state);
+    for (let ticks = 0; ticks < 100; ticks++) detector.tick(peerWith({}), { is_in_transit: true });
+    expect(detector.has_failure, 'in transit').to.equal(false);
+    for (let ticks = 0; ticks < TICKS_PER_TIMEOUT; ticks++) detector.tick(peerWith({}));
+    expect(detector.has_failure, 'after its arrival').to.equal(true);
+  });
+});
 
 describe('the replica of a pair', () => {
   it('finds no failure in a primary that is only slow, and keeps the program', () => {

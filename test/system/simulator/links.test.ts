@@ -32,6 +32,13 @@ const STALLED_DISKS = [0, 1, 2].map((node): TimedAction => ({
   at_ms: WARM_UP_MS,
 }));
 
+/** The near quorum commits five times as fast as the far machine receives. */
+function withLaggingMember(kills: 'leader' | 'follower', seed: number): Plan {
+  const links = { ...linksOf(100, 2, 0.01), stall_ms: 10, far: { node: 2, round_trip_ms: 200 }, kills };
+  const plan = planOnLinks(seed, links, load(4, 16_000));
+  return { ...plan, clients: { ...plan.clients, think_ms: 30 } };
+}
+
 const PLANS = {
   'twenty writers of 16 kB on 5 Mbit/s': planOnLinks(1, linksOf(5, 20), load(20, 16_000)),
   'values of 60 kB at 150 ms with 1% loss': planOnLinks(1, linksOf(100, 150, 0.01), load(1, 60_000)),
@@ -42,6 +49,8 @@ const PLANS = {
     { ...linksOf(100, 20), window_bytes: 60_000, far: { node: 2, round_trip_ms: 100 } },
     load(1, 60_000),
   ),
+  'the loss of the leader while a member lags': withLaggingMember('leader', 1),
+  'the loss of the near follower while the other lags': withLaggingMember('follower', 1),
   'lost votes of the only follower': planOnLinks(1, linksOf(20, 30, 0.015), load(1, 4_000), [LOST_MEMBER]),
   'lost datagrams beside a busy connection': planOnLinks(1, linksOf(20, 30, 0.015), {
     writers: 10,
@@ -70,6 +79,8 @@ const MUTANTS: readonly [Mutant, keyof typeof PLANS, failure: string][] = [
   ['hole_never_fetched', 'lost datagrams beside a busy connection', '21 standstill'],
   ['transit_is_a_stall', 'values that take 3 s to send', '21 election'],
   ['repeats_are_progress', 'a leader that receives no votes', '21 no votes'],
+  ['lagging_leader_stays', 'the loss of the leader while a member lags', '21 outage'],
+  ['chosen_backlog_retained', 'the loss of the near follower while the other lags', '21 outage'],
   ['vote_omits_by_bytes', 'values with more bytes than characters', '3 durable'],
   ['interval_without_back_off', 'disks that stall on a fast network', '21 back-off'],
   ['interval_short_when_idle', 'values with more bytes than characters', '21 idle'],

@@ -7,7 +7,7 @@ import { StepFault } from './step-fault.js';
 import { Alarms } from './checkers/alarms.js';
 import { Checker } from './checkers/checker.js';
 import { History } from './checkers/history.js';
-import { LinksChecker, STEP_DOWN_LIMIT_MS } from './checkers/links.js';
+import { LinksChecker, RESUME_LIMIT_MS, STEP_DOWN_LIMIT_MS } from './checkers/links.js';
 import { Node } from './node/node.js';
 import { writeInitialLog } from './initial-log.js';
 import { Counters } from './report/counters.js';
@@ -227,6 +227,27 @@ class Simulation {
     await this.#advance(this.plan.duration_ms);
     this.#world.links_checker?.finish();
     if (this.plan.links?.drops_votes === true) await this.#dropVotes();
+    if (this.plan.links?.kills !== undefined) await this.#killNearMember(this.plan.links.kills);
+  }
+
+  /** Checks that the service continues soon with the far machine in its quorum, however far that lags. */
+  async #killNearMember(role: 'leader' | 'follower'): Promise<void> {
+    const { schedule, counters } = this.#world;
+    const victim = this.#nodes.find(
+      ({ index, state }) =>
+        index !== this.plan.links?.far?.node && (state?.proposer.term !== undefined) === (role === 'leader'),
+    );
+    if (victim === undefined) return;
+    const terms = counters.get('terms');
+    // The first responses may be for entries that were already chosen.
+    const wanted = counters.get('operations completed') + 2 * this.plan.clients.depth;
+    const hasResumed = (): boolean => counters.get('operations completed') >= wanted;
+    victim.crash(false);
+    await this.#advance(schedule.now_ms + RESUME_LIMIT_MS, hasResumed);
+    if (!hasResumed()) throw new SimulationFailure('21 outage', `no service without node ${victim.index}`);
+    if (role === 'follower' && counters.get('terms') !== terms) {
+      throw new SimulationFailure('21 election', 'the loss of a follower caused an election');
+    }
   }
 
   /** Checks that a leader steps down if its proposals arrive, but it receives no vote. */

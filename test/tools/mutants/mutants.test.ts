@@ -207,6 +207,8 @@ const ELSEWHERE: Readonly<Partial<Record<Mutant, string>>> = {
   hole_never_fetched: 'test/system/simulator/links.test.ts',
   transit_is_a_stall: 'test/system/simulator/links.test.ts',
   repeats_are_progress: 'test/system/simulator/links.test.ts',
+  lagging_leader_stays: 'test/system/simulator/links.test.ts',
+  chosen_backlog_retained: 'test/system/simulator/links.test.ts',
   interval_without_back_off: 'test/system/simulator/links.test.ts',
   interval_short_when_idle: 'test/system/simulator/links.test.ts',
   holes_unreported: 'test/core/long-campaign.test.ts',

@@ -33,6 +33,9 @@ const MAX_STANDSTILL_MS = 4_000;
 /** A leader whose voters have its proposals, but whose votes are lost, steps down within this time. */
 export const STEP_DOWN_LIMIT_MS = 6_000;
 
+/** The service resumes within this time after the loss of one member. */
+export const RESUME_LIMIT_MS = 8_000;
+
 const POLL_MS = 100;
 
 /** These leave a healthy majority, so they justify no election. */

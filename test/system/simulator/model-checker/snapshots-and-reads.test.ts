@@ -73,7 +73,7 @@ describe('model checker: snapshots and reads', function () {
 
   for (const [name, count] of some(1, [
     ['anywhere-2-1-2', 7_851],
-    ['anywhere-2-1-1', 19_910],
+    ['anywhere-2-1-1', 74_298],
   ] as const)) {
     it(`finds all states of ${name} safe, in which followers serve reads`, () => {
       const { violation, complete, states, sometimes } = new ModelChecker(preset(name)).run();
