@@ -70,6 +70,9 @@ import { FlushAllowance } from './flush-allowance.js';
 /** Fetched entries passed to the core in one step: about a millisecond of work. */
 export const MAX_FETCHED_PER_STEP = 256;
 
+/** A catch-up stream is replaced after it has carried only committed entries for this long. */
+const MAX_OUTDATED_FETCH_MS = 1_000;
+
 /** Events merged into one step: enough to amortize the work that follows each step. */
 export const MAX_EVENTS_PER_STEP = 64;
 
@@ -188,6 +191,8 @@ export class Driver {
   readonly #fetch_waits = new Set<FetchWait>();
   /** Fetched entries that are not handled yet. */
   #fetched: (Event & { type: 'fetched'; readonly decrees: Decree[] }) | undefined;
+  /** Since when the catch-up stream has carried only entries below the commit index. */
+  #fetch_outdated_ms: number | undefined;
   readonly #batch_timers: BatchTimers;
   readonly #probe: LeaderProbe;
   readonly #allowance = new FlushAllowance();
@@ -678,6 +683,7 @@ export class Driver {
   #startFetch(peer: AgentIndex, first: Entry): void {
     this.#fetch?.cancel();
     this.#fetched = undefined;
+    this.#fetch_outdated_ms = undefined;
     this.#fetch_waits.clear();
     const wanted = this.#options.transfer.request(peer, first);
     const fetch = this.#options.ports.fetchLog(peer, {
@@ -781,9 +787,24 @@ export class Driver {
     const fetched = this.#fetched;
     if (fetched === undefined) return;
     this.#fetched = undefined;
+    const is_outdated = fetched.entry + fetched.decrees.length <= this.#options.state.learner.committed;
     this.dispatch(fetched);
     this.#holdFetch();
     this.#endRedundantFetch(fetched.peer);
+    if (is_outdated) this.#endOutdatedFetch(fetched.peer);
+    else this.#fetch_outdated_ms = undefined;
+  }
+
+  /**
+   * Once a missing entry arrives, the commit index jumps over the accepted ones behind it. On a narrow link, the
+   * stream could take minutes to get there, whereas a new one starts at the next missing entry.
+   */
+  #endOutdatedFetch(peer: AgentIndex): void {
+    const now_ms = this.#options.ports.clock.now_ms();
+    this.#fetch_outdated_ms ??= now_ms;
+    if (this.#fetch !== undefined && now_ms - this.#fetch_outdated_ms >= MAX_OUTDATED_FETCH_MS) {
+      this.#endFetch(peer, 'this node already has the entries that it carries');
+    }
   }
 
   /** A stream that has overtaken the leader's connection would carry the same entries over the same link. */

@@ -130,6 +130,10 @@ export const PROTOCOL_MUTANTS = {
     'The open proposals wait behind the chosen ones in the connection to a voter that has become necessary.',
     ['driver/transit', 'expectsQuorum(state, isUnhindered)', '$on || $&'],
   ],
+  outdated_fetch_continues: [
+    'A catch-up stream continues far below the commit index.',
+    ['driver/driver', 'now_ms - this.#fetch_outdated_ms >= MAX_OUTDATED_FETCH_MS', '!$on && $&'],
+  ],
   interval_without_back_off: [
     'The retransmission interval stays short while nothing is chosen.',
     ['driver/retransmission-interval', 'this.#last?.committed === learner.committed', '!$on && $&'],

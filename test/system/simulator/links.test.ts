@@ -56,6 +56,7 @@ const PLANS = {
     writers: 10,
     lengths: [10, 3_000],
   }),
+  'a voter that has missed a few proposals on a full link': generateLinksPlan(83),
   'connections that break under load': planOnLinks(1, linksOf(5, 20), load(10, 16_000), BROKEN_CONNECTIONS),
   'a leader that receives no votes': planOnLinks(
     1,
@@ -77,6 +78,7 @@ const MUTANTS: readonly [Mutant, keyof typeof PLANS, failure: string][] = [
   ['count_outlives_connection', 'connections that break under load', '21 repeated'],
   ['fetches_in_transit', 'a follower that lags behind the quorum', '21 bytes'],
   ['hole_never_fetched', 'lost datagrams beside a busy connection', '21 standstill'],
+  ['outdated_fetch_continues', 'a voter that has missed a few proposals on a full link', '21 standstill'],
   ['transit_is_a_stall', 'values that take 3 s to send', '21 election'],
   ['repeats_are_progress', 'a leader that receives no votes', '21 no votes'],
   ['lagging_leader_stays', 'the loss of the leader while a member lags', '21 outage'],
@@ -87,7 +89,7 @@ const MUTANTS: readonly [Mutant, keyof typeof PLANS, failure: string][] = [
 ];
 
 async function firstFailure(plan: Plan): Promise<string | undefined> {
-  for (let seed = 1; seed <= CANDIDATES; seed++) {
+  for (let seed = plan.seed; seed < plan.seed + CANDIDATES; seed++) {
     const { failure } = await simulate({ ...plan, seed });
     if (failure !== undefined) return failure.kind;
   }

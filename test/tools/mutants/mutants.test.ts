@@ -208,6 +208,7 @@ const ELSEWHERE: Readonly<Partial<Record<Mutant, string>>> = {
   transit_is_a_stall: 'test/system/simulator/links.test.ts',
   repeats_are_progress: 'test/system/simulator/links.test.ts',
   lagging_leader_stays: 'test/system/simulator/links.test.ts',
+  outdated_fetch_continues: 'test/system/simulator/links.test.ts',
   chosen_backlog_retained: 'test/system/simulator/links.test.ts',
   interval_without_back_off: 'test/system/simulator/links.test.ts',
   interval_short_when_idle: 'test/system/simulator/links.test.ts',
