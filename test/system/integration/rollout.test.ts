@@ -170,6 +170,8 @@ describe('integration: rollouts that go wrong', function () {
       const all = await start(1, app('seat', 'state'));
       const old = all.nodes[0]!;
       const backup = await backUp(all, old);
+      // Otherwise the backup would have the very state from which the new version starts.
+      await request(all);
       await restart(old, app('place', 'state'));
       await request(all);
       await old.kill();
@@ -179,7 +181,7 @@ describe('integration: rollouts that go wrong', function () {
         paxosd('recover', old.directory, backup, '--listen', name, '--data-dir', directory),
       );
       expect(ended.code, ended.stderr).to.equal(0);
-      expect(ended.stderr).to.include('snapshot');
+      expect(ended.stderr).to.include('needs a snapshot of entry');
     });
 
     itSlow('recover with the snapshot of another directory', async () => {
