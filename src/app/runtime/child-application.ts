@@ -234,7 +234,7 @@ export class ChildApplication extends Application {
       watch: this.program.versions,
       admit: () => this.shared_files?.admit(),
       isStandby: () => !role.is_active,
-      crash_advice: this.consumer.crash_advice,
+      consumer: this.consumer,
       log,
       timing: { hang_ms, ...(step_timeout_ms !== undefined && { step_timeout_ms }) },
       ...(this.options.is_guarded && { openListener: openOwnerCheckedListener(this.options.user) }),
@@ -726,7 +726,10 @@ export class ChildApplication extends Application {
   discardState(): void {
     this.#starting_state.markDamaged();
     if (this.leads) {
-      this.driver?.dispatch({ type: 'app-failed', reason: "the application's state is damaged" });
+      this.driver?.dispatch({
+        type: 'app-failed',
+        reason: `the state of ${this.consumer.subject} is damaged`,
+      });
     }
     this.reload();
   }

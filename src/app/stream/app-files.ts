@@ -8,7 +8,7 @@ import type { LoadFile } from '../../snapshots/load-file.js';
 /** The application has responded to `save` with an error. */
 export class SaveError extends Error {
   constructor(readonly reason: string) {
-    super(`the application reported: ${reason}`);
+    super(`the save failed: ${reason}`);
   }
 }
 
@@ -87,14 +87,14 @@ export class AppFiles {
 
   /**
    * Handles the response to a save or load; a non-empty value is an error. Returns a problem to report, if
-   * any.
+   * any, which completes the sentence "the application …".
    */
   answered({ save: saved, load: loaded, value }: AppResponse): string | undefined {
     const reason = textOf(value);
     const save = this.#save;
     if (saved !== undefined) {
       if (save?.file !== saved || save.stage === 'due') {
-        return `the application acknowledged a save that was not requested: ${saved}`;
+        return `acknowledged a save that was not requested: ${saved}`;
       }
       this.#save = undefined;
       this.onBusy(false);
@@ -104,9 +104,9 @@ export class AppFiles {
     }
     const loading = this.#loading;
     if (loading?.file !== loaded) {
-      return `the application acknowledged a load that was not requested: ${loaded ?? ''}`;
+      return `acknowledged a load that was not requested: ${loaded ?? ''}`;
     }
-    if (reason !== '') return `the application cannot load its state from ${loading?.file ?? ''}: ${reason}`;
+    if (reason !== '') return `cannot load its state from ${loading?.file ?? ''}: ${reason}`;
     this.#loading = undefined;
     this.onBusy(false);
     return undefined;
@@ -121,7 +121,7 @@ export class AppFiles {
 
   /** Handles a disconnect. Returns the snapshot that was being loaded, if any. */
   end(): LoadFile | undefined {
-    this.#save?.reject(new Error('the application disconnected'));
+    this.#save?.reject(new Error('the process disconnected during the save'));
     this.#save = undefined;
     return this.#loading;
   }

@@ -34,6 +34,7 @@ import {
   type OpenSnapshot,
 } from '../../net/log/snapshot-stream.js';
 import type { ReaderConnection } from '../../net/log/stream-sink.js';
+import { APPLICATION } from '../../options/consumer.js';
 
 export interface LogReadersOptions {
   readonly source: AppSource;
@@ -44,6 +45,8 @@ export interface LogReadersOptions {
   readonly callbacks: ReaderCallbacks;
   /** Creates the throttle for a log reader. The application is never throttled. */
   readonly newPace?: () => CatchUpThrottle;
+  /** Names the registered process in a problem that a correct one can have too; see `Consumer.subject`. */
+  readonly subject?: string;
   readonly hang_ms?: number;
   /**
    * Selects the snapshot for an application that can load one, given the entry that it requests. Without a
@@ -234,11 +237,19 @@ export class LogReaders {
     } catch (error) {
       if (this.#choosing !== connection.id) return;
       const text = `could not be given its initial snapshot: ${error instanceof Error ? error.message : String(error)}`;
-      this.#options.callbacks.onProblem({ kind: 'state-file', text: `the application ${text}`, cause: text });
+      this.#options.callbacks.onProblem({
+        kind: 'state-file',
+        text: `${this.#subject} ${text}`,
+        cause: text,
+      });
       connection.close();
     } finally {
       if (this.#choosing === connection.id) this.#choosing = undefined;
     }
+  }
+
+  get #subject(): string {
+    return this.#options.subject ?? APPLICATION.subject;
   }
 
   #begin(connection: ReaderConnection, message: ClientApp, may_answer: boolean, start: Start = {}): void {
@@ -341,7 +352,7 @@ export class LogReaders {
       const stream = this.#readers.get(connection.id)?.stream;
       return stream instanceof LogStream && stream.stuck;
     };
-    const about = { source, callbacks, hang_ms, suspects, isStuck };
+    const about = { subject: this.#subject, source, callbacks, hang_ms, suspects, isStuck };
     const app = new RegisteredApp({ id: connection.id, message, state, committer, ...about });
     this.#app = app;
     if (state !== undefined && 'file' in state) connection.send(app.files.load(state));

@@ -64,6 +64,8 @@ export interface AppStreamPosition {
 }
 
 export interface RegisteredAppOptions {
+  /** See `Consumer.subject`. */
+  readonly subject: string;
   readonly id: ConnectionId;
   /** The message with which the application registered. */
   readonly message: ClientApp;
@@ -243,8 +245,9 @@ export class RegisteredApp {
   }
 
   #answerFile(message: AppResponse): boolean {
-    const text = this.files.answered(message);
-    if (text === undefined) return true;
+    const fault = this.files.answered(message);
+    if (fault === undefined) return true;
+    const text = `${this.#options.subject} ${fault}`;
     // An application cannot continue after a failed load.
     const is_lost = this.files.busy === 'loading';
     const cause = is_lost ? { cause: `cannot load its state: ${textOf(message.value)}` } : {};
@@ -353,10 +356,10 @@ export class RegisteredApp {
   }
 
   #reportHanging({ step, entry }: ConnectedStep): void {
-    const { hang_ms = APP_HANG_MS } = this.#options;
+    const { subject, hang_ms = APP_HANG_MS } = this.#options;
     const what = step === 'entry' ? `entry ${entry}` : `a ${step}`;
     const instead = this.#fault === undefined ? '' : `; it sent an invalid message instead: ${this.#fault}`;
-    const text = `the application has not answered ${what} for ${hang_ms} ms or more${instead}`;
+    const text = `${subject} has not answered ${what} for ${hang_ms} ms or more${instead}`;
     this.#options.callbacks.onProblem({ kind: 'hanging', text, entry });
   }
 }

@@ -15,7 +15,6 @@ import { parseCalls } from '../../app/calls/programs.js';
 import { checkOptions } from '../../server/check-options.js';
 import { levelFrom } from '../../common/log.js';
 import { standardError } from '../../common/output.js';
-import { aboutReplica } from '../../cluster/program/program-status.js';
 import { Exit, exitCodeOf } from '../terminal/failure.js';
 import { configureHeap } from '../../common/heap.js';
 import { backupDirectories, backupOptions, type BackupFlags } from '../arguments/backup-flags.js';
@@ -143,10 +142,7 @@ async function start(
     ...options,
     ...replicaOptions(flags, data_dir),
     start_flags,
-    log:
-      flags.run === undefined
-        ? log
-        : (level, code, text, ...more) => log(level, code, aboutReplica(text), ...more),
+    log,
     log_debug: logger.isLevelEnabled('debug'),
     onRecovery: (done_bytes, total_bytes) => progress.update(recovery(done_bytes, total_bytes)),
   });

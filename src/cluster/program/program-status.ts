@@ -434,14 +434,6 @@ export function whyNotServed(
     : { code: 'program-failed', text: `${text}: ${problem}` };
 }
 
-/**
- * Renames the application in a log line or an error of the components that run it. With a managed program
- * that is the internal replica process. The result is only displayed.
- */
-export function aboutReplica(text: string): string {
-  return text.replaceAll(/\b(the|its) application\b/g, '$1 replica process');
-}
-
 /** Describes the program on the primary, as in `healthy, pid 4711`. */
 export function conditionText({ health, pid }: Pick<KeptStatus, 'health' | 'pid'>): string {
   return [health ?? 'running', ...(pid === undefined ? [] : [`pid ${pid}`])].join(', ');

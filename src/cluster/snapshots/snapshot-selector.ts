@@ -54,7 +54,7 @@ export class SnapshotSelector {
     this.repair?.suspect();
     const failures = (this.#failures.get(file) ?? 0) + 1;
     this.#failures.set(file, failures);
-    const text = `the application exited while loading a snapshot (${failures} times so far)`;
+    const text = `the process that was loading a snapshot has exited (${failures} times so far)`;
     this.log('warn', 'app-load-failed', text, { file, entry });
   }
 }

@@ -30,6 +30,7 @@ import {
   type OpenAppListener,
 } from './app-run.js';
 import { describeWait, isStartStep, StepWatch, type Step, type Wait, type WaitTimes } from './step-watch.js';
+import { APPLICATION, type Consumer } from '../../../options/consumer.js';
 import { DEFAULT_START_TIMEOUT_MS } from '../../../options/options.js';
 import { durationText } from '../../../core/types/duration.js';
 import { SaveError } from '../../stream/app-files.js';
@@ -156,8 +157,8 @@ export interface AppProcessOptions {
   readonly admit?: AppRunOptions['admit'];
   /** Whether another version is active, so that a crash affects no client. */
   readonly isStandby?: () => boolean;
-  /** Replaces the advice to skip an entry at which the application crashes repeatedly. */
-  readonly crash_advice?: string | undefined;
+  /** Determines how messages name the process, and their advice. The default is `APPLICATION`. */
+  readonly consumer?: Consumer;
   readonly callbacks: AppProcessCallbacks;
   readonly log: Log;
   readonly timing?: Partial<AppProcessTiming>;
@@ -207,6 +208,7 @@ export interface AppStatus {
 
 export class AppProcess {
   readonly #options: AppProcessOptions;
+  readonly #consumer: Consumer;
   readonly #timing: AppProcessTiming;
   readonly #log: Log;
   readonly #host: ProcessHost;
@@ -231,6 +233,7 @@ export class AppProcess {
   constructor(options: AppProcessOptions, host = SYSTEM) {
     this.#host = host;
     this.#options = options;
+    this.#consumer = options.consumer ?? APPLICATION;
     this.#timing = { ...DEFAULT_APP_TIMING, ...options.timing };
     this.#log = limitedLog(options.log, host.now_ms);
   }
@@ -315,7 +318,7 @@ export class AppProcess {
         this.#onSaveFailed(`reported: ${printable(error.reason, MAX_REASON_LENGTH)}`);
       },
     );
-    return saved ?? Promise.reject(new Error('the application is not running'));
+    return saved ?? Promise.reject(new Error(`${this.#consumer.subject} is not running`));
   }
 
   #onSaveFailed(failure: string): void {
@@ -367,6 +370,7 @@ export class AppProcess {
   #begin(): void {
     const { callbacks, chooseState, beforeStart, command, openListener, source, watch, log } = this.#options;
     const run = this.#host.startRun({
+      subject: this.#consumer.subject,
       command,
       openListener,
       source,
@@ -380,7 +384,11 @@ export class AppProcess {
       log,
       callbacks: {
         onAttached: (first, reads, later) => {
-          log('info', 'app-attached', `the application connected and requested the log from entry ${first}`);
+          log(
+            'info',
+            'app-attached',
+            `${this.#consumer.subject} connected and requested the log from entry ${first}`,
+          );
           callbacks.onAttached(first, reads, later);
         },
         onDetached: () => callbacks.onDetached(this.#wanted),
@@ -425,7 +433,7 @@ export class AppProcess {
       wait.step === 'exit'
         ? 'it cannot be started again until it does. Check its disks and file systems'
         : `it is restarted once it has been idle for ${durationText(this.#step_timeout_ms)} (--start-timeout-ms)`;
-    const text = `the application ${describeWait(wait)} after ${durationText(total_ms)}; ${outlook}`;
+    const text = `${this.#consumer.subject} ${describeWait(wait)} after ${durationText(total_ms)}; ${outlook}`;
     this.#report({ kind: isStartStep(wait) ? 'never-connected' : 'stalled', text });
   }
 
@@ -433,7 +441,7 @@ export class AppProcess {
     const cause = `${describeWait(wait)} within ${durationText(total_ms)}`;
     const is_adjustable = wait.step !== 'reconnect';
     const advice = is_adjustable ? '. If it needs more time, raise --start-timeout-ms' : '';
-    const text = `the application ${cause}; terminating it${advice}`;
+    const text = `${this.#consumer.subject} ${cause}; terminating it${advice}`;
     if (is_adjustable) this.#timeouts++;
     this.#run?.abort(cause);
     this.#report({ kind: isStartStep(wait) ? 'never-connected' : 'stalled', text });
@@ -459,8 +467,7 @@ export class AppProcess {
     this.#is_saving = false;
     if ((end.connected_ms ?? 0) >= STEP_TIMEOUT_RESET_MS) this.#timeouts = Math.min(1, this.#timeouts);
     if (end.is_damaged) {
-      const text =
-        'the application reports that its state is damaged; rebuilding it from a snapshot and the log';
+      const text = `${this.#consumer.subject} reports that its state is damaged; rebuilding it from a snapshot and the log`;
       this.#log('warn', 'app-damaged', text);
       this.#options.callbacks.onDamaged?.();
     }
@@ -471,14 +478,14 @@ export class AppProcess {
       // downtime, unless this run was healthy.
       if (!this.#wanted) this.#lastEnd = end.reason;
       else if ((end.connected_ms ?? 0) >= this.#timing.steady_ms) this.#lastEnd = '';
-      this.#options.log('info', 'app-stopped', `the application was stopped: it ${end.reason}`);
+      this.#options.log('info', 'app-stopped', `${this.#consumer.subject} was stopped: it ${end.reason}`);
       if (this.#wanted) this.#begin();
       for (const listener of listeners) listener();
       return;
     }
     this.#lastEnd = end.reason;
     if (end.was_copied) {
-      this.#options.log('info', 'app-copied', `the application ${end.reason}; restarting it`);
+      this.#options.log('info', 'app-copied', `${this.#consumer.subject} ${end.reason}; restarting it`);
       this.#cancelRestart = this.#host.after(this.#timing.copy_pause_ms, () => this.#begin());
       return;
     }
@@ -489,7 +496,7 @@ export class AppProcess {
     this.#cancelRestart = this.#host.after(delay_ms, () => this.#restart());
     this.#countCrash(end);
     const where = end.entry === undefined ? '' : ` while processing entry ${end.entry}`;
-    const text = `the application ${end.reason}${where}; restarting it in ${delay_ms} ms`;
+    const text = `${this.#consumer.subject} ${end.reason}${where}; restarting it in ${delay_ms} ms`;
     this.#report({ kind: 'exited', text, ...(end.entry === undefined ? {} : { entry: end.entry }) });
   }
 
@@ -521,12 +528,12 @@ export class AppProcess {
     const {
       crash_advice = 'Wait for the snapshot before that entry, if the application takes snapshots. ' +
         `Then restart all nodes with a version that handles that request, or skip the entry: paxosd skip ${entry}`,
-    } = this.#options;
+    } = this.#consumer;
     const advice =
       this.#options.isStandby?.() === true
         ? 'cannot become the active version. Fix its handling of that request'
         : `cannot serve clients. ${crash_advice}`;
-    const text = `the application has crashed ${this.#crashes} times at entry ${entry} and ${advice}`;
+    const text = `${this.#consumer.subject} has crashed ${this.#crashes} times at entry ${entry} and ${advice}`;
     this.#report({ kind: 'failing', text, entry });
   }
 

@@ -163,6 +163,8 @@ export function attributeExit(
 }
 
 export interface AppRunOptions {
+  /** See `Consumer.subject`. */
+  readonly subject: string;
   readonly command: CommandOptions;
   /** Replaces the default listener. */
   readonly openListener?: OpenAppListener | undefined;
@@ -231,6 +233,7 @@ export class AppRun {
       source: options.source,
       mayRegister: () => !this.#ending,
       callbacks,
+      subject: options.subject,
       hang_ms: options.timing.hang_ms,
       state: chooseState && ((first) => this.#choose(() => chooseState(first))),
       resume: resume && ((token, has_time) => this.#choose(() => resume(token, has_time))),
@@ -331,7 +334,7 @@ export class AppRun {
       this.#onGone(`cannot be run: ${checked.text}`);
     } catch (error) {
       const text = `${failure}: ${error instanceof Error ? error.message : String(error)}`;
-      callbacks.onProblem({ kind: 'not-started', text: `the application ${text}` });
+      callbacks.onProblem({ kind: 'not-started', text: `${this.#options.subject} ${text}` });
       this.#onGone(text);
     }
   }
