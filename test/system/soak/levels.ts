@@ -2,8 +2,14 @@
 import { figure, median } from '../../../bench/stats.js';
 import type { Comparison } from './report.js';
 
+/** The permitted growth of a resource: a factor, and an amount on top. */
+export interface Tolerance {
+  readonly factor: number;
+  readonly amount: number;
+}
+
 /**
- * The permitted growth of each resource: a factor and an amount on top. Heaps grow in steps, clients hold a varying
+ * The tolerances for one process. Heaps grow in steps, clients hold a varying
  * number of connections, and the log is deleted in whole segments.
  */
 const TOLERANCES = {
@@ -13,10 +19,12 @@ const TOLERANCES = {
   processes: { factor: 1, amount: 0 },
 };
 
+export type Resource = keyof typeof TOLERANCES;
+
 export interface Measurement {
   /** A machine, or one of its processes. */
   readonly subject: string;
-  readonly resource: keyof typeof TOLERANCES;
+  readonly resource: Resource;
   readonly value: number;
 }
 
@@ -27,11 +35,25 @@ export type Reading = readonly Measurement[];
  * Memory alternates between sizes as garbage is collected, and a median would jump from one to another. It is
  * therefore averaged, without the lowest and the highest reading.
  */
-function levelOf(resource: Measurement['resource'], measurements: readonly Measurement[]): number {
-  if (resource !== 'memory_mib' || measurements.length < 3) return median(measurements, ({ value }) => value);
-  const values = measurements.map(({ value }) => value).toSorted((a, b) => a - b);
-  const inner = values.slice(1, -1);
+function levelOf(resource: Resource, values: readonly number[]): number {
+  if (resource !== 'memory_mib' || values.length < 3) return median(values, (value) => value);
+  const inner = values.toSorted((a, b) => a - b).slice(1, -1);
   return inner.reduce((sum, value) => sum + value, 0) / inner.length;
+}
+
+/** Compares the readings of one resource in two periods. A growth beyond the tolerance is a leak. */
+export function compareLevel(
+  { subject, resource }: Omit<Measurement, 'value'>,
+  earlier: readonly number[],
+  later: readonly number[],
+  { factor, amount }: Tolerance = TOLERANCES[resource],
+): Comparison {
+  const before = levelOf(resource, earlier);
+  const after = levelOf(resource, later);
+  return {
+    text: `${subject}: ${resource} ${figure(before)}, then ${figure(after)}`,
+    is_level: after <= before * factor + amount,
+  };
 }
 
 /**
@@ -46,16 +68,13 @@ export function compareThirds(readings: readonly Reading[]): Comparison[] {
 
   return middle[0]!.map(({ subject, resource }) => {
     const isSame = (other: Measurement): boolean => other.subject === subject && other.resource === resource;
-    const earlier = middle.flat().filter(isSame);
-    const later = end.flat().filter(isSame);
+    const valuesIn = (period: readonly Reading[]): number[] =>
+      period
+        .flat()
+        .filter(isSame)
+        .map(({ value }) => value);
     // A restart would hide a leak.
-    if (later.length < length) return { text: `${subject} has exited`, is_level: false };
-    const before = levelOf(resource, earlier);
-    const after = levelOf(resource, later);
-    const { factor, amount } = TOLERANCES[resource];
-    return {
-      text: `${subject}: ${resource} ${figure(before)}, then ${figure(after)}`,
-      is_level: after <= before * factor + amount,
-    };
+    if (valuesIn(end).length < length) return { text: `${subject} has exited`, is_level: false };
+    return compareLevel({ subject, resource }, valuesIn(middle), valuesIn(end));
   });
 }

@@ -137,8 +137,6 @@ describe('the resource check of the soak test of a program', () => {
 
   it('distinguishes a leak from a change of the primary', () => {
     expect(growthUntil(sample(30, 60))).to.deep.equal([]);
-    expect(growthUntil(sample(30, 100))).to.deep.equal([
-      'descriptors of a node: 60 at the start, 100 at the end',
-    ]);
+    expect(growthUntil(sample(30, 100))).to.deep.equal(['a node: descriptors 60, then 100']);
   });
 });

@@ -1,17 +1,18 @@
 /** Decides whether the resources have stayed level between the fault-free periods at both ends of a run. */
 import { figure, median } from '../../../../bench/stats.js';
+import { compareLevel, type Resource, type Tolerance } from '../levels.js';
 import type { Comparison } from '../report.js';
-import type { Resource, Sample } from './monitor.js';
+import type { Sample, Usage } from './monitor.js';
 
-/** The factor by which a figure may grow. Heaps and the disk usage vary by less without a leak. */
-const MAX_GROWTH = 1.5;
+/** Wider than the tolerance for one process, because the processes have restarted and changed roles meanwhile. */
+const TOLERANCE: Tolerance = { factor: 1.5, amount: 0 };
 
 /** Times vary more, with the batch sizes and the other work of the test machine. */
 const MAX_SLOWDOWN = 2;
 
 /** The primary needs the most, and may be another machine at the end. */
-function highest(resource: Resource): (sample: Sample) => number {
-  return ({ machines }) => Math.max(...machines.map((usage) => usage[resource]));
+function highest(figure_name: keyof Usage): (sample: Sample) => number {
+  return ({ machines }) => Math.max(...machines.map((usage) => usage[figure_name]));
 }
 
 export function compareLevels(first: readonly Sample[], last: readonly Sample[]): Comparison[] {
@@ -20,6 +21,10 @@ export function compareLevels(first: readonly Sample[], last: readonly Sample[])
     text: `${name}: ${figure(median(first, pick))} at the start, ${figure(median(last, pick))} at the end`,
     is_level: growthOf(pick) <= limit,
   });
+  const level = (subject: string, resource: Resource, figure_name: keyof Usage): Comparison => {
+    const pick = highest(figure_name);
+    return compareLevel({ subject, resource }, first.map(pick), last.map(pick), TOLERANCE);
+  };
   const load_growth = growthOf(({ load_average }) => load_average);
   return [
     compare('load average', ({ load_average }) => load_average),
@@ -27,13 +32,13 @@ export function compareLevels(first: readonly Sample[], last: readonly Sample[])
     compare('median latency (ms)', ({ median_ms }) => median_ms, MAX_SLOWDOWN * Math.max(1, load_growth)),
     compare('99th percentile (ms)', ({ p99_ms }) => p99_ms),
     compare('CPU time per write (ms)', ({ cpu_ms_per_write }) => cpu_ms_per_write, MAX_SLOWDOWN),
-    compare('disk space (MiB)', highest('disk_mib'), MAX_GROWTH),
-    compare('memory of a node (MiB)', highest('node_mib'), MAX_GROWTH),
-    compare('memory of a replica process (MiB)', highest('replica_mib'), MAX_GROWTH),
-    compare('memory of a backup process (MiB)', highest('backup_mib'), MAX_GROWTH),
-    compare('descriptors of a node', highest('node_fds'), MAX_GROWTH),
-    compare('descriptors of a replica process', highest('replica_fds'), MAX_GROWTH),
-    compare('descriptors of a backup process', highest('backup_fds'), MAX_GROWTH),
-    compare('descriptors of the program', highest('program_fds'), MAX_GROWTH),
+    level('a machine', 'disk_mib', 'disk_mib'),
+    level('a node', 'memory_mib', 'node_mib'),
+    level('a replica process', 'memory_mib', 'replica_mib'),
+    level('a backup process', 'memory_mib', 'backup_mib'),
+    level('a node', 'descriptors', 'node_fds'),
+    level('a replica process', 'descriptors', 'replica_fds'),
+    level('a backup process', 'descriptors', 'backup_fds'),
+    level('the program', 'descriptors', 'program_fds'),
   ];
 }

@@ -24,7 +24,7 @@ const RESOURCES = [
   'backup_fds',
   'program_fds',
 ] as const;
-export type Resource = (typeof RESOURCES)[number];
+type Resource = (typeof RESOURCES)[number];
 export type Usage = Record<Resource, number>;
 
 export interface Sample {
