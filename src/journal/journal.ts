@@ -6,7 +6,8 @@
  * `onDurable` then reports its last position. One flush thus serves many requests.
  *
  * The groups are stored in segment files. `openJournal` replays them, and `compact` deletes those that a snapshot
- * has replaced.
+ * has replaced. A record stores the outcome of a rule, such as a promise or a vote, and the last one for an entry
+ * wins. The replay evaluates no rule again, because rules can depend on the time.
  *
  * Invariants:
  *

@@ -25,6 +25,8 @@ interface Used {
  * The seals that an agent shares with one peer. There may be several, because both sides initiate a handshake
  * at startup and either may restart. Outgoing datagrams use the newest seal that the peer has. Incoming
  * datagrams may use any seal until it has been unused for a minute. `now_ms` must be monotonic.
+ *
+ * Seals are negotiated again at every start, so no nonce is reused although no counter is stored.
  */
 export class PeerSeals {
   /** Newest first. */

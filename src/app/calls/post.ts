@@ -115,7 +115,7 @@ function answerTo(posting: Posting, signal: AbortSignal): Promise<IncomingMessag
   const options: RequestOptions = {
     method: 'POST',
     // A dedicated connection bypasses any proxy in the environment, so the checked address is the one that is
-    // used.
+    // used. Besides, a failure on a reused connection would not show whether the request has arrived.
     agent: false,
     lookup: guardedLookup(posting),
     ...ADDRESS_TIMEOUT,

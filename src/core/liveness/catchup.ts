@@ -9,6 +9,9 @@ import { isVoter } from './election.js';
 /**
  * Catch-up: an agent fetches the chosen entries that it is missing from a peer (spec.md, "Learning and
  * catch-up").
+ *
+ * It opens one stream, from the peer that has the most entries. The gap does not keep it from voting, and a new
+ * leader proposes above the entries that it is still fetching.
  */
 type CatchupContext = Pick<AgentState, 'config' | 'learner' | 'acceptor' | 'proposer' | 'catchup' | 'loaded'>;
 
