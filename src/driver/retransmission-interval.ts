@@ -5,11 +5,18 @@
  *
  * While proposals are in flight, the interval is the mean time until a group is chosen plus four deviations, as
  * in RFC 6298. It grows while nothing is chosen. An idle leader uses the configured interval.
+ *
+ * That mean takes dozens of samples to follow a change of load. A burst of long values would meanwhile be sent
+ * several times, so the interval also grows at once with the bytes that a retransmission would repeat.
  */
 import type { AgentState } from '../core/state/state.js';
+import { MAX_RETRANSMITTED_ENTRIES } from '../core/types/limits.js';
 
 /** Below this, timers are too coarse, and an ordinary pause of a peer would cause retransmissions. */
 const MIN_INTERVAL_MS = 10;
+
+/** A rate at which even a busy follower receives and stores values. */
+const STORED_BYTES_PER_MS = 10_000;
 
 /** The weights of a sample in the mean and in the deviation. */
 const MEAN_WEIGHT = 1 / 8;
@@ -63,6 +70,19 @@ export class RetransmissionInterval {
     this.#mean_ms = mean_ms + MEAN_WEIGHT * (sample_ms - mean_ms);
   }
 
+  /** The time that the followers may need for the proposals that the next retransmission would repeat. */
+  #least_ms(): number {
+    const { config, proposer } = this.state;
+    let count = 0;
+    let bytes = 0;
+    for (const { decree } of proposer.term?.in_flight.values() ?? []) {
+      bytes += decree.value.length;
+      count++;
+      if (count === MAX_RETRANSMITTED_ENTRIES) break;
+    }
+    return Math.max(MIN_INTERVAL_MS, Math.min(bytes / STORED_BYTES_PER_MS, config.retransmit_ms));
+  }
+
   /** Returns the time until the next tick. Call whenever the timer is set. */
   next_ms(): number {
     const { config, learner, proposer } = this.state;
@@ -73,7 +93,7 @@ export class RetransmissionInterval {
     const usual_ms =
       this.#mean_ms === undefined
         ? config.retransmit_ms
-        : Math.max(MIN_INTERVAL_MS, this.#mean_ms + DEVIATIONS * this.#deviation_ms);
+        : Math.max(this.#least_ms(), this.#mean_ms + DEVIATIONS * this.#deviation_ms);
     const wanted_ms =
       this.#last?.committed === learner.committed ? BACK_OFF * this.#last.interval_ms : usual_ms;
     // The last limit leaves a stalled leader several attempts before it steps down.
