@@ -197,6 +197,8 @@ describeSystems('paxosd setup of a service', () => {
       expect(await errorOf(undo)).to.include('the primary has stopped');
       await system.cutPower();
       await system.boot();
+      // The program has not flushed the file, but ext4 may have written it with the marker.
+      await system.run(`truncate --size 1 ${DATA}/rows`);
       await system.until(undo);
       const is_first = (await system.attempt('systemctl is-active probe')).code === 0;
       expect(await (is_first ? system : second).run(`cat ${DATA}/rows`)).to.match(/^xx/);
