@@ -78,6 +78,12 @@ export interface MembershipChangesOptions {
 /** Every running member sends a greeting within this time, even on a busy machine. */
 const LIVENESS_CHECK_MS = 2_000;
 
+/**
+ * A voter takes no part in an election until it has applied the latest change of the voters. A change therefore
+ * waits for the members that lag by more than this, plus two intervals between their greetings.
+ */
+const MAX_LAG_MS = 2_000;
+
 /** The result of a membership change: the affected member, or the reason for the refusal. */
 export type ChangeResult =
   | {
@@ -131,11 +137,12 @@ export class MembershipChanges {
     const { state, peers, journal } = this.#options;
     const index = indexOf(member);
     if (index === state.config.self) return { answers: true, journal };
-    const { is_present, behind, witness, ineligible } = peers.peerState(index);
+    const { is_present, behind, lag_ms = 0, witness, ineligible } = peers.peerState(index);
     // An older release does not report its progress, so being reachable is enough.
     const answers = is_present && (behind ?? 0) < CAUGHT_UP_ENTRIES;
     return {
       answers,
+      is_lagging: lag_ms > MAX_LAG_MS + 2 * state.config.heartbeat_ms,
       is_unreachable: !is_present,
       is_witness: witness === true,
       on_hold: ineligible?.code === 'disk-full' ? ineligible.text : this.#options.whyNotReadmit(member),

@@ -49,6 +49,8 @@ export interface PeerState {
   readonly idle_ms: number | undefined;
   /** Its lag in entries at its last report; undefined if it has not reported. */
   readonly behind: number | undefined;
+  /** Its lag in time (`LagMeter`); undefined if it has not reported. */
+  readonly lag_ms?: number | undefined;
   /** Its commit index. */
   readonly committed?: Entry | undefined;
   /** Its paxosd version; undefined for releases that do not report it. */
@@ -90,7 +92,10 @@ export interface PeerState {
 }
 
 /** The part of `PeerState` that comes from greetings. */
-export type ReportedState = Omit<PeerState, 'refusal' | 'is_present' | 'exclusion' | 'checks' | 'idle_ms'>;
+export type ReportedState = Omit<
+  PeerState,
+  'refusal' | 'is_present' | 'exclusion' | 'checks' | 'idle_ms' | 'lag_ms'
+>;
 
 export const NOTHING_REPORTED: ReportedState = {
   behind: undefined,

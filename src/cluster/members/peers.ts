@@ -59,6 +59,7 @@ import { MembershipPoller, type MembershipUpdate } from './membership-poller.js'
 import { Greetings, type GreetingsOptions } from './greetings.js';
 import type { ForeignNode } from './foreign-nodes.js';
 import { IgnoredConfigurations } from './ignored-configurations.js';
+import { LagMeter } from './lag-meter.js';
 import { commandsVia, type CommandLine } from './commands.js';
 import {
   NOTHING_REPORTED,
@@ -168,6 +169,7 @@ export class Peers {
   /** Type and arrival time of the last message from each peer, including greetings. */
   readonly #last_received = new Map<AgentIndex, { message: string; at_ms: number }>();
   /** The state in each peer's last greeting, and its lag at that time. */
+  readonly #lags = new Map<AgentIndex, LagMeter>();
   readonly #reported = new Map<AgentIndex, ReportedState>();
   readonly #last_greetings = new Map<AgentIndex, Pick<Greeting, 'life' | 'count'>>();
   /** Addresses of members whose addition has not reached this node's log yet. */
@@ -609,6 +611,9 @@ export class Peers {
       this.#pace.trials.onGreeting(from, greeting.trial);
     }
     this.#reported.set(from, reportedBy(greeting, behind));
+    const lag = this.#lags.get(from) ?? new LagMeter();
+    this.#lags.set(from, lag);
+    lag.onReport(committed, known, this.#options.clock.now_ms());
     this.#ignored_configurations.onGreeting(from, greeting, state.learner);
   }
 
@@ -644,6 +649,7 @@ export class Peers {
       idle_ms: this.lastSeen(peer)?.ms_ago,
       exclusion: this.#links.exclusionOf(peer),
       checks: this.#links.checksOf(peer),
+      lag_ms: this.#lags.get(peer)?.lag_ms(this.#options.clock.now_ms()),
       ...reported,
     };
   }

@@ -14,6 +14,8 @@ import { quorumSize } from '../../core/types/quorum.js';
 export interface MemberHealth {
   /** Whether it can be expected to vote on the next entry: it is reachable and caught up. */
   readonly answers: boolean;
+  /** True if it has not shown that it has the entries that were committed a few seconds ago. */
+  readonly is_lagging?: boolean;
   /** The journal ID that it has presented; empty if there is none yet. */
   readonly journal: string;
   /** True if it is unreachable. */
@@ -58,7 +60,7 @@ export function nextStep(membership: Membership, self: number, healthOf: HealthL
   if (successor !== undefined && !isCaughtUp(successor, healthOf)) {
     return copying(successor, healthOf(successor));
   }
-  if (successor !== undefined && healthOf(leaving).answers) {
+  if (successor !== undefined && isCurrent(healthOf(leaving))) {
     return admission(membership, successor, healthOf);
   }
   if (leaving.id === self) return { kind: 'hand-over' };
@@ -66,9 +68,15 @@ export function nextStep(membership: Membership, self: number, healthOf: HealthL
   return why === undefined ? changeRole(membership, leaving, 'gone', healthOf) : { kind: 'wait', why };
 }
 
+/** Whether a member would apply a change of the voters at once, and could then take part in an election. */
+function isCurrent({ answers, is_lagging }: MemberHealth): boolean {
+  return answers && is_lagging !== true;
+}
+
 function isCaughtUp(member: Member, healthOf: HealthLookup): boolean {
-  const { answers, journal, too_old, on_hold } = healthOf(member);
-  return answers && journal !== '' && too_old === undefined && on_hold === undefined;
+  const health = healthOf(member);
+  const { journal, too_old, on_hold } = health;
+  return isCurrent(health) && journal !== '' && too_old === undefined && on_hold === undefined;
 }
 
 function copying({ id, address }: Member, { too_old, on_hold, is_unreachable, journal }: MemberHealth): Step {
@@ -87,14 +95,14 @@ function copying({ id, address }: Member, { too_old, on_hold, is_unreachable, jo
 function admission(membership: Membership, member: Member, healthOf: HealthLookup): Step {
   if (!isCaughtUp(member, healthOf)) return copying(member, healthOf(member));
   const voters = votersOf(membership);
-  const answering = voters.filter((voter) => healthOf(voter).answers).length;
+  const answering = voters.filter((voter) => isCurrent(healthOf(voter))).length;
   // The new voter may fail immediately, so the existing voters must form a quorum without it. That is
   // impossible when growing from one voter to two.
   const enough = voters.length === 1 ? 1 : quorumSize(voters.length + 1);
   if (answering < enough) {
     const why =
       `member ${member.id} becomes a voter when ${enough} other ` +
-      `voters are reachable; currently reachable: ${answering}`;
+      `voters are reachable and up to date; currently: ${answering}`;
     return { kind: 'wait', why };
   }
   return changeRole(membership, member, 'voter', healthOf);

@@ -25,6 +25,11 @@ function unreachable(...ids: number[]): HealthLookup {
   return ({ id }) => ({ answers: !ids.includes(id), journal: ids.includes(id) ? '' : `j${id}` });
 }
 
+/** All members are reachable, and this one lags. */
+function lagging(lagging_id: number): HealthLookup {
+  return ({ id }) => ({ answers: true, journal: `j${id}`, is_lagging: id === lagging_id });
+}
+
 /** Returns the roles that the next step logs, or its reason or kind if it logs nothing. */
 function step(of: Membership, self: number, healthOf: HealthLookup): string | undefined {
   const next = nextStep(of, self, healthOf);
@@ -41,9 +46,20 @@ describe('the next step of a membership change', () => {
     const joining = membership('1 voter', '2 voter', '3 voter', '4 joining');
     expect(step(joining, 1, unreachable(4))).to.match(/^member 4 is catching up with the log; /);
     expect(step(joining, 1, unreachable(3))).to.equal(
-      'member 4 becomes a voter when 3 other voters are reachable; currently reachable: 2',
+      'member 4 becomes a voter when 3 other voters are reachable and up to date; currently: 2',
     );
     expect(step(joining, 1, unreachable())).to.equal('1 voter, 2 voter, 3 voter, 4 voter');
+  });
+
+  it('promotes no member while it, or a voter that the next election needs, lags by seconds', () => {
+    const joining = membership('1 voter', '2 voter', '3 voter', '4 joining');
+    expect(step(joining, 1, lagging(4))).to.match(/^member 4 is catching up with the log; /);
+    expect(step(joining, 1, lagging(3))).to.match(/^member 4 becomes a voter when 3 other voters /);
+  });
+
+  it('removes a lagging voter before it promotes its replacement', () => {
+    const replacing = membership('1 voter', '2 voter', '3 voter leaving 4', '4 joining');
+    expect(step(replacing, 1, lagging(3))).to.equal('1 voter, 2 voter, 3 gone, 4 joining');
   });
 
   it("does not promote a member whose release does not support the log's format", () => {

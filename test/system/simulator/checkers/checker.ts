@@ -17,6 +17,7 @@ import { Tables, type JournalStart } from './compaction.js';
 import { ExpectedCalls } from './calls.js';
 import { LogModel } from './model.js';
 import type { Rules } from './program.js';
+import { Promotions } from './promotions.js';
 import { Times } from './times.js';
 import { show, Votes } from './votes.js';
 
@@ -43,6 +44,7 @@ export class Checker {
   readonly votes: Votes;
   readonly model: LogModel;
   readonly times = new Times();
+  readonly promotions = new Promotions();
   /** The true time; undefined if a majority of the clocks may be wrong. */
   right_ms = (): number | undefined => undefined;
   readonly #tables: Tables;

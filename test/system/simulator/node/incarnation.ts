@@ -431,6 +431,12 @@ export class Incarnation implements Core {
     if (event.type === 'client' && event.fresh !== undefined) counters.add('reads of an older state');
     if (event.type === 'timer' && event.timer === 'accept') counters.add('retransmission ticks');
     this.#attachments?.check(event);
+    this.#world.checker.promotions.onEvent(
+      this.machine.index,
+      this.state,
+      event,
+      this.#world.schedule.now_ms,
+    );
     const effects = this.#guarded(() => this.#world.step(this.state, event));
     this.#wanted?.push(...effects);
     this.#world.checker.afterStep(this.machine.index, this.state);

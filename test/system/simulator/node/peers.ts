@@ -1,3 +1,4 @@
+import { LagMeter } from '../../../../src/cluster/members/lag-meter.js';
 import type { Peers } from '../../../../src/cluster/members/peers.js';
 import type { MemberPeers } from '../../../../src/cluster/members/members.js';
 import {
@@ -20,6 +21,7 @@ const PRESENT_BEATS = 2.5;
 interface LastGreeting {
   readonly at_ms: number;
   readonly behind: number;
+  readonly lag: LagMeter;
   readonly journal: string;
   /** The greeting's number, and the last number that its sender had received from this node. */
   readonly count: number;
@@ -76,7 +78,8 @@ export class SimulatedPeers implements MemberPeers, Pick<Peers, 'isConnected' | 
     const idle_ms = greeting && this.now_ms() - greeting.at_ms;
     const is_present = (idle_ms ?? Infinity) < PRESENT_BEATS * this.state.config.heartbeat_ms;
     const { reported = NOTHING_REPORTED, behind, heard } = greeting ?? {};
-    return { ...reported, heard, refusal: undefined, is_present, idle_ms, behind };
+    const lag_ms = greeting?.lag.lag_ms(this.now_ms());
+    return { ...reported, heard, refusal: undefined, is_present, idle_ms, behind, lag_ms };
   }
 
   isConnected(peer: AgentIndex): boolean {
@@ -143,9 +146,12 @@ export class SimulatedPeers implements MemberPeers, Pick<Peers, 'isConnected' | 
     const behind = Math.max(0, known - committed);
     const reported =
       app === undefined ? NOTHING_REPORTED : reportedBy({ release: VERSION, committed, ...app }, behind);
+    const lag = this.#greetings.get(from)?.lag ?? new LagMeter();
+    lag.onReport(committed, known, this.now_ms());
     this.#greetings.set(from, {
       at_ms: this.now_ms(),
       behind,
+      lag,
       journal,
       count,
       heard: heard.get(state.config.self),
