@@ -191,8 +191,8 @@ export function foreignFilesCondition({ subject }: Consumer, offer: SnapshotOffe
     return { code: 'app-reloading', text: `${cause}; waiting for one from another member` };
   }
   const text =
-    `${cause}, but no reachable member has one. Start a member that has a snapshot. If there is none, stop ` +
-    "this node, move the application's database away, and start the node again to replay the log";
+    `${cause}, but no reachable member has one. Start a member that does. If there is none, stop ` +
+    "this node, move the application's database away, and restart it to replay the log";
   return { code: 'app-snapshot-missing', text };
 }
 
