@@ -78,4 +78,8 @@ export const CHECKPOINT_MUTANTS = {
     ['app/runtime/child-application', '=== has_time &&', '$& ($on ||'],
     ['app/runtime/child-application', '? checkpoint.entry', ') $&'],
   ],
+  standby_commits_replay: [
+    'A standby that replays the log into an empty database commits without a checkpoint.',
+    ['app/stream/committer', '(!is_saving &&', '$& !$on &&'],
+  ],
 } satisfies Record<string, Row>;

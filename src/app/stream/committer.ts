@@ -15,6 +15,8 @@
  * - A checkpoint is taken when no response is outstanding, because a response may schedule alarms and calls.
  * - No entry is sent from then until the application has committed, so its database is at exactly that entry.
  * - A checkpoint is durable before its token is sent. If there is none, the token is `NO_CHECKPOINT`.
+ * - Only a checkpoint or a `save` replaces the token `EMPTY_DATABASE`. An application that reports it can replay the
+ *   log, which is the only way to start in a cluster that has no snapshot.
  * - Each run begins with a commit, which tells the application that this node supports them.
  */
 import { NO_REQUEST } from '../../core/types/decree.js';
@@ -171,6 +173,7 @@ export class Committer {
     this.#polled_ms += interval_ms;
     if (stream === undefined || last === undefined || this.#stage.name !== 'idle') return;
     if (stream.unanswered > 0) this.#work_ms += interval_ms;
+    if (this.#staysEmpty(stream, false)) return;
     const has_checkpoint = last.bytes > 0 && isUseful(last.entry);
     const is_due = isCommitDue({
       elapsed_ms: this.#polled_ms - this.#last_ms,
@@ -178,14 +181,18 @@ export class Committer {
       log_bytes: stream.offered_bytes - last.offered_bytes,
       checkpoint_bytes: last.bytes,
       checkpoint_ms: this.#checkpoint_ms,
-      lacks_checkpoint: !has_checkpoint && !this.#isEmpty(stream) && isUseful(stream.next),
+      lacks_checkpoint: !has_checkpoint && isUseful(stream.next),
     });
     if (is_due) void this.#commit(stream);
   }
 
-  /** An empty database retains its token, with which it can start in a cluster that has no snapshot. */
-  #isEmpty(stream: Stream): boolean {
-    return this.#last?.token === EMPTY_DATABASE && stream.offered_bytes === 0;
+  /**
+   * Whether the database is still empty at its last commit, and must remain so. A standby that replays the log
+   * gets no checkpoint, so after a commit it would need a snapshot, which the previous version may be unable to save.
+   */
+  #staysEmpty(stream: Stream, is_saving: boolean): boolean {
+    if (this.#last?.token !== EMPTY_DATABASE) return false;
+    return stream.offered_bytes === 0 || (!is_saving && !this.#options.isUseful(stream.next));
   }
 
   /**
@@ -200,7 +207,7 @@ export class Committer {
     switch (stage.name) {
       case 'idle':
         if (!is_required) return 'continue';
-        if (this.#last?.entry !== stream.next && !this.#isEmpty(stream)) {
+        if (this.#last?.entry !== stream.next && !this.#staysEmpty(stream, is_saving)) {
           void this.#commit(stream);
           return 'wait';
         }
@@ -279,7 +286,7 @@ export class Committer {
     return undefined;
   }
 
-  /** Stops the entries for good. Resolves when the application has committed them or has disconnected. */
+  /** Stops the entries for good. Resolves when the application has committed what it may, or has disconnected. */
   finish(): Promise<void> {
     if (this.#last === undefined || this.#hasEnded()) return Promise.resolve();
     this.#finished ??= new Latch();

@@ -4,6 +4,7 @@ import { itSlow } from '../../support/depth.js';
 import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 import { generateDatabasePlan } from './generate-databases.js';
 import { generateTokenPlan, steadyPlan, withTokens } from './generate-tokens.js';
+import { CLUSTERS_WITH_IGNORANT_APP } from './node/app-process.js';
 import { simulate } from './simulation.js';
 import type { Plan, TimedAction, TokenPlan } from './world/plan.js';
 
@@ -60,7 +61,29 @@ function newMember(seed: number): Plan {
   return withTokens({ ...plan, spares: 1, snapshots }, { replacements: 1 });
 }
 
+/** A version with tokens replaces one that cannot save, and all nodes restart while it replays the log. */
+function interruptedReplay(seed: number, how: 'stop' | 'kill'): Plan {
+  const restart = { kind: 'version', node: 'all', version: 1, down_ms: 100 } as const;
+  // In these clusters the application has no read handler, which would make the cutover wait.
+  const plan = steadyPlan(
+    CLUSTERS_WITH_IGNORANT_APP * seed,
+    [
+      { ...restart, how: 'stop', at_ms: 4_000 },
+      { ...restart, how, at_ms: 7_000 },
+    ],
+    true,
+  );
+  const rules = [
+    { salt: 0, one_of: 1, lacks_save: true },
+    { salt: 0, one_of: 1 },
+  ];
+  const slow = { entries: [10, 11, 12, 13, 14, 15, 16, 17], ms: 300 };
+  return withTokens({ ...plan, versions: { rules, slow, deaths: 0, heals_all: true } }, {});
+}
+
 const PLANS = {
+  'a stop during their first replay': (seed: number) => interruptedReplay(seed, 'stop'),
+  'a crash during their first replay': (seed: number) => interruptedReplay(seed, 'kill'),
   'power failures': (seed: number) => powerFailures(seed),
   'lost commits': (seed: number) => powerFailures(seed, { lost_commits: 1 }),
   'interrupted loads': interruptedLoads,
@@ -120,6 +143,11 @@ describe('simulated applications whose commits the node chooses', function () {
       expect.fail('no seed has revealed it');
     });
   }
+
+  itWithMutants('reveal the mutant standby_commits_replay through an outage', async () => {
+    const run = () => simulate(interruptedReplay(1, 'stop'));
+    expect((await withMutantAsync('standby_commits_replay', run)).failure?.kind).to.equal('liveness');
+  });
 });
 
 await loadMutantTests(import.meta.url);

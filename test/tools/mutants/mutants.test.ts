@@ -258,6 +258,7 @@ const ELSEWHERE: Readonly<Partial<Record<Mutant, string>>> = {
   save_without_commit: 'test/system/simulator/tokens.test.ts',
   newest_checkpoint_resumes: 'test/system/simulator/tokens.test.ts',
   unknown_token_replays: 'test/system/simulator/tokens.test.ts',
+  standby_commits_replay: 'test/system/simulator/tokens.test.ts',
   checkpoints_survive_load: 'test/system/simulator/tokens.test.ts',
   checkpoints_survive_damage: 'test/system/simulator/tokens.test.ts',
   checkpoint_ignores_versions: 'test/system/simulator/tokens.test.ts',

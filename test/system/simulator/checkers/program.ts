@@ -10,6 +10,8 @@ export interface Rules {
   readonly is_opaque?: boolean;
   /** Whether it requests the time, and a call for some values. */
   readonly makes_calls?: boolean;
+  /** Whether it keeps its state only in memory, and can neither save nor load it. */
+  readonly lacks_save?: boolean;
   /** Whether it converts its database when it starts, so that the other versions misread it. */
   readonly migrates?: boolean;
   /** Whether it exits after that, before it connects. */

@@ -31,7 +31,7 @@ const RESTART_MS = 100;
 export const CALL_NAME = 'mail';
 
 /** In one of this many clusters the application does not serve reads. */
-const CLUSTERS_WITH_IGNORANT_APP = 5;
+export const CLUSTERS_WITH_IGNORANT_APP = 5;
 
 /** The node as its application process sees it. */
 export interface AppHost<State extends LoadFile = LoadFile> {

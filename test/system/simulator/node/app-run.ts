@@ -26,6 +26,7 @@ export class AppRun implements ProgramRun {
   /** Undefined until the program has started, and after it has exited. */
   program: AppProcess | undefined;
   #attached_ms: number | undefined;
+  #saves = false;
   #is_over = false;
   #is_choosing = false;
   #is_damaged = false;
@@ -64,6 +65,7 @@ export class AppRun implements ProgramRun {
     const { slow } = world.plan.versions ?? {};
     const slow_ms = slow?.ms ?? (machine.app_version >= FIXED ? 0 : Infinity);
     const rules = rulesOf(world.plan, machine.app_version);
+    this.#saves = world.plan.snapshots !== undefined && rules?.lacks_save !== true;
     const deadly_one_of = machine.app_version >= FIXED ? undefined : world.plan.versions?.deadly_one_of;
     return {
       source,
@@ -71,11 +73,8 @@ export class AppRun implements ProgramRun {
       counts: this.deps.counts,
       diesOf: (value) => isPoison(value, deadly_one_of),
       durationOf: (entry) => (slow?.entries.includes(entry) === true ? slow_ms : 0),
-      database: machine.database,
-      choose:
-        world.plan.snapshots === undefined
-          ? undefined
-          : chooseState && ((first) => this.#choose(() => chooseState(first))),
+      database: rules?.lacks_save === true ? undefined : machine.database,
+      choose: this.#saves ? chooseState && ((first) => this.#choose(() => chooseState(first))) : undefined,
       resume: resume && ((token, has_time) => this.#choose(() => resume(token, has_time))),
       mayChooseAgain: () => true,
       onAttached: (first, reads) => {
@@ -112,7 +111,7 @@ export class AppRun implements ProgramRun {
     const { progress, busy, hang_watch } = this.program ?? {};
     if (progress === undefined) return undefined;
     const { next, first_unanswered: done = next, unanswered } = progress;
-    const saves = this.process.world.plan.snapshots === undefined ? undefined : { busy };
+    const saves = this.#saves ? { busy } : undefined;
     const { hanging, wait } = hang_watch ?? {};
     return { next, done, unanswered, saves, hanging: hanging?.entry, wait } as ProgramRun['app'];
   }
