@@ -28,7 +28,8 @@ export async function readRestored(
   const node = await cluster.another();
   await mustRun(cluster, 'restore', backup, '--listen', node.name, '--data-dir', node.directory);
   // A continuous backup may have no snapshot after the last cutover, so the replay can be long.
-  await node.launchUnder(['env', 'WRITE_MS=0'], ...applicationFlags(release)).logged('started');
+  const variables = ['WRITE_MS=0', `DATABASE=${node.directory}.json`];
+  await node.launchUnder(['env', ...variables], ...applicationFlags(release)).logged('started');
   const client = cluster.client({ servers: node.name, timeout_ms: REPLAY_TIMEOUT_MS });
   const state = { work_done: Number(await read(client, 'work-done')), digest: await read(client, 'digest') };
   await node.kill();

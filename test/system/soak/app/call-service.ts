@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { LOOPBACK } from '../../../support/cluster-ports.js';
+import { OUTSIDE_ADDRESS } from '../../faults/support/namespaces.js';
 import type { ReceivedCall } from './ledger.js';
 
 /** Long enough that most crashes of the leader interrupt a call. */
@@ -25,8 +25,8 @@ export class CallService {
 
   /** Returns the flags that direct a node's calls to the service. */
   async listen(): Promise<string[]> {
-    await once(this.#server.listen(0, LOOPBACK), 'listening');
-    const url = `http://${LOOPBACK}:${(this.#server.address() as AddressInfo).port}`;
+    await once(this.#server.listen(0, OUTSIDE_ADDRESS), 'listening');
+    const url = `http://${OUTSIDE_ADDRESS}:${(this.#server.address() as AddressInfo).port}`;
     return ['--call', `notify=${url}/notify`, '--call-once', `charge=${url}/charge`];
   }
 

@@ -1,12 +1,11 @@
 import { Option } from 'commander';
-import { mkdtempSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import { positiveOption, randomSeed, type SeededTest } from '../../../runner/seeded-test.js';
-import { mochaGlobalSetup } from '../../../support/environment.js';
-import { porcupineMissing } from '../../faults/support/porcupine.js';
-import { Report } from '../report.js';
-import { soak, type Options } from './soak.js';
+import { whyNoEmulator } from '../../faults/support/emulated-links.js';
+import { whyNoNamespaces } from '../../faults/support/namespaces.js';
+import { porcupineEnvironment, porcupineMissing } from '../../faults/support/porcupine.js';
+import { runIsolated } from '../isolated-run.js';
+import type { Options } from './soak.js';
 
 export const test: SeededTest<Options> = {
   options: [
@@ -17,17 +16,13 @@ export const test: SeededTest<Options> = {
   ],
   defaultSeeds: randomSeed,
   async run(options, seeds) {
-    const missing = porcupineMissing();
+    const missing = whyNoNamespaces() ?? whyNoEmulator() ?? porcupineMissing();
     if (missing !== undefined) {
-      seeds.failures.push(`to start the soak test: Porcupine is not available (${missing})`);
+      seeds.failures.push(`to start the soak test: ${missing}`);
       return;
     }
-    mochaGlobalSetup();
+    Object.assign(process.env, porcupineEnvironment());
     const signal = seeds.catchSignals();
-    await seeds.each(async (seed) => {
-      const report = new Report(mkdtempSync(join(tmpdir(), 'paxosd-soak-')));
-      await soak(options, seed, report, signal);
-      return report.violations[0];
-    });
+    await seeds.each((seed) => runIsolated('app/run.js', { ...options, seed }, signal));
   },
 };

@@ -1,10 +1,12 @@
 /**
  * The application of the soak test: a slow key-value store that also takes orders, and counts units of work.
  * Its first argument is its release. An order records the release, so a replay by another one changes the state.
+ *
+ * From its second release on, it commits its state to the file in `DATABASE`. The first also runs on paxosd 1.0.0.
  */
-import { createHash } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { runApp, type TimedRequest } from '../../../../clients/typescript/index.js';
+import { FileDatabase } from './file-database.js';
 import type { StoredOrder } from './ledger.js';
 
 /** The default limits the capacity to 100 writes per second. */
@@ -28,7 +30,7 @@ interface State {
 }
 
 const release = process.argv[2]!;
-let state: State = { values: {}, orders: {}, work_done: 0 };
+const database = new FileDatabase<State>(process.env['DATABASE']!, { values: {}, orders: {}, work_done: 0 });
 
 /** Blocks the process, but leaves the CPU to the nodes. */
 function block(duration_ms: number): void {
@@ -36,15 +38,17 @@ function block(duration_ms: number): void {
 }
 
 function read(text: string): string {
+  const { state } = database;
   const request = JSON.parse(text) as Request;
   if (request.op === 'orders') return JSON.stringify(state.orders);
   if (request.op === 'work-done') return String(state.work_done);
-  if (request.op !== 'get') return createHash('sha256').update(JSON.stringify(state)).digest('hex');
+  if (request.op !== 'get') return database.digest;
   const value = state.values[request.key];
   return JSON.stringify(value === undefined ? { ok: false, error: 'not found' } : { ok: true, value });
 }
 
 function handle(text: string, { call }: TimedRequest): string {
+  const { state } = database;
   const request = JSON.parse(text) as Request;
   if (request.op === 'echo') return request.value;
   block(WRITE_MS);
@@ -72,6 +76,7 @@ function handle(text: string, { call }: TimedRequest): string {
 }
 
 function later(id: string, { called, outcome }: TimedRequest): void {
+  const { state } = database;
   // An outcome without its order creates one, which the audit then reports.
   state.orders[id] ??= { release: 'none', outcomes: [] };
   state.orders[id].outcomes.push({ name: called, outcome });
@@ -79,12 +84,12 @@ function later(id: string, { called, outcome }: TimedRequest): void {
 
 function save(path: string): void {
   block(SAVE_MS);
-  writeFileSync(path, JSON.stringify(state));
+  writeFileSync(path, JSON.stringify(database.state));
 }
 
 function load(path: string): void {
   block(LOAD_MS);
-  state = JSON.parse(readFileSync(path, 'utf8')) as State;
+  database.state = JSON.parse(readFileSync(path, 'utf8')) as State;
 }
 
-await runApp(handle, { read, later, state: { save, load } });
+await runApp(handle, { read, later, state: { save, load }, ...(release !== '1' && { database }) });

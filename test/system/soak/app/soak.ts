@@ -8,6 +8,8 @@ import { Cluster } from '../../../support/cluster.js';
 import { SeededRandom } from '../../../support/random.js';
 import { must } from '../../../support/violation.js';
 import { checkedOperations, expectLinearizable } from '../../faults/support/history.js';
+import { EmulatedLinks, PROFILES } from '../../faults/support/emulated-links.js';
+import { Network } from '../../faults/support/namespaces.js';
 import { Load } from '../../faults/support/load.js';
 import type { Report } from '../report.js';
 import { lane, World } from '../nemesis.js';
@@ -18,6 +20,7 @@ import { MachineReader } from '../readings.js';
 import { runSoak, type IsBefore, type Step, type Workload } from '../runner.js';
 import { oneOffBackupOf, readRestored, takeOneOffBackup } from './backups.js';
 import { CallService } from './call-service.js';
+import { FileDatabase } from './file-database.js';
 import { Operator } from './operator.js';
 import { read, Traffic } from './traffic.js';
 
@@ -35,12 +38,20 @@ const FAULT_SHARE = 0.75;
 const BURST_PROBABILITY = 0.4;
 const ROLLOUT_PROBABILITY = 0.5;
 
+/** Each period of faults has one of these networks. The periods that measure the resources have the first. */
+const NETWORKS = ['regions', 'lossy_regions', 'home', 'zones'] as const;
+
+const NODES = 3;
 const READINGS_PER_PERIOD = 6;
 const CHECKED_LOAD = { clients: 6, keys: 8, pace_ms: 200 };
 const FLAGS = ['--app-on', 'all', '--snapshot-log-bytes', String(1024 * 1024)];
 
 /** Three times the default of `--backup-every`. By then the continuous backup must have the last write. */
 const MAX_BACKUP_LAG_MS = 30_000;
+
+function databaseOf({ directory }: Report, node: number): string {
+  return join(directory, `database-${node}.json`);
+}
 
 class VersionedStore implements Workload {
   readonly #world: World;
@@ -57,6 +68,7 @@ class VersionedStore implements Workload {
 
   constructor(
     private readonly cluster: Cluster,
+    private readonly links: EmulatedLinks,
     private readonly service: CallService,
     private readonly options: Options,
     private readonly random: SeededRandom,
@@ -75,10 +87,13 @@ class VersionedStore implements Workload {
     if (this.options.upgradeFrom !== undefined) {
       yield { name: 'upgrade of paxosd', action: () => this.#operator.upgradePaxosd() };
     }
+    yield { name: 'rollout that adds the database', action: () => this.#operator.upgradeApplication(false) };
     while (isBefore(FAULT_SHARE)) yield this.#periodOfFaults();
     this.#work_before_backup = Number(await read(this.#clients[0]!, 'work-done'));
     yield { name: 'one-off backup', action: () => takeOneOffBackup(this.cluster) };
+    await this.links.set(PROFILES.zones, 0);
     await this.#traffic.fillResponseCache();
+    await this.links.set(PROFILES[NETWORKS[0]], 0);
     const measured_burst = this.#measuredBurst();
     while (isBefore(1)) yield measured_burst;
   }
@@ -86,7 +101,7 @@ class VersionedStore implements Workload {
   get checks(): Step[] {
     return [
       this.#leaks,
-      { name: 'restoring the backups', action: () => this.#checkBackups() },
+      { name: 'the databases and the backups', action: () => this.#checkStates() },
       { name: 'the totals', action: () => this.report.print(`totals: ${JSON.stringify(this.#totals())}`) },
     ];
   }
@@ -152,8 +167,13 @@ class VersionedStore implements Workload {
       const name = is_installed_first ? 'rollout of installed files' : 'rollout node by node';
       actions.set(name, () => this.#operator.upgradeApplication(is_installed_first));
     }
-    const runAll = (): Promise<unknown> => Promise.all([...actions.values()].map((action) => action()));
-    return { name: [...actions.keys()].join(', '), action: runAll };
+    const network = random.pick(NETWORKS);
+    const central_node = random.below(NODES);
+    const runAll = async (): Promise<void> => {
+      await this.links.set(PROFILES[network], central_node);
+      await Promise.all([...actions.values()].map((action) => action()));
+    };
+    return { name: `${[...actions.keys()].join(', ')} on the network ${network}`, action: runAll };
   }
 
   async #injectFaults(): Promise<void> {
@@ -179,16 +199,21 @@ class VersionedStore implements Workload {
     return { name: 'burst', action: () => Promise.all([this.#traffic.burst(), measure()]) };
   }
 
-  async #checkBackups(): Promise<void> {
+  async #checkStates(): Promise<void> {
     const { cluster } = this;
     const digest = await read(this.#clients[0]!, 'digest');
     await pause(MAX_BACKUP_LAG_MS);
-    await Promise.all(cluster.nodes.map((node) => node.kill()));
+    // An orderly stop commits the databases.
+    await Promise.all(cluster.nodes.map((node) => node.process.end('SIGTERM')));
+    for (const [i, { name }] of cluster.nodes.entries()) {
+      const stored = new FileDatabase(databaseOf(this.report, i), {});
+      must(stored.digest === digest, `the database of ${name} differs from the state that clients have read`);
+    }
     const one_off = await readRestored(cluster, oneOffBackupOf(cluster), this.#operator.release);
     must(one_off.work_done >= this.#work_before_backup, 'the one-off backup lacks acknowledged work');
     const continuous = await readRestored(cluster, this.#continuous_backup, this.#operator.release);
     must(continuous.digest === digest, 'the continuous backup has another state than the cluster');
-    this.report.print('both backups are complete');
+    this.report.print('the databases are equal, and both backups are complete');
   }
 
   #totals(): Record<string, number> {
@@ -211,13 +236,17 @@ export async function soak(
   report: Report,
   signal: AbortSignal,
 ): Promise<void> {
+  const network = await Network.create(NODES);
+  const links = await EmulatedLinks.start(network, report.directory);
+  const hosts = network.hosts.map(({ address, within }, i) => ({
+    address,
+    within: [...within, 'env', `DATABASE=${databaseOf(report, i)}`],
+  }));
   const service = new CallService();
   const flags = [...FLAGS, ...(await service.listen())];
-  const cluster = await Cluster.create({ nodes: 3, default_times: true, flags });
-  const endAll = (): void => cluster.running.forEach((node) => node.process.signal('SIGKILL'));
-  process.once('exit', endAll);
+  const cluster = await Cluster.create({ nodes: NODES, hosts, default_times: true, flags });
   report.print(`logs are in ${report.directory}, and data in ${cluster.directory}`);
-  const workload = new VersionedStore(cluster, service, options, new SeededRandom(seed), report);
+  const workload = new VersionedStore(cluster, links, service, options, new SeededRandom(seed), report);
   const steps = (isBefore: IsBefore): AsyncIterable<Step> => workload.steps(isBefore);
   await runSoak({ minutes: options.minutes, workload, steps, checks: workload.checks }, report, signal);
 }

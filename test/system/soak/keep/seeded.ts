@@ -1,40 +1,17 @@
-/** Starts `run.ts` in namespaces whose processes, mounts and links end with it. */
 import { Option } from 'commander';
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { mkdtempSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import { positiveOption, randomSeed, type SeededTest } from '../../../runner/seeded-test.js';
-import { unshareCommand, whyNoNamespaces } from '../../faults/support/namespaces.js';
+import { whyNoNamespaces } from '../../faults/support/namespaces.js';
 import { STRACE } from '../../faults/support/strace.js';
-import { PROJECT } from '../../../support/project.js';
+import { runIsolated } from '../isolated-run.js';
 import { faultGroups } from './faults.js';
 import { WORKLOADS, type Options } from './options.js';
-
-/** The first process of a PID namespace must reap orphans, which a shell does while it waits. */
-const INIT = ['sh', '-c', '"$@"; exit $?', 'sh'];
 
 function whyNotRunnable({ faults }: Options): string | undefined {
   const missing = process.getuid?.() === 0 && STRACE ? whyNoNamespaces() : 'it needs root and strace';
   if (missing !== undefined || faultGroups(faults).length > 0) return missing;
   const names = faultGroups().flatMap((group) => group.map(({ name }) => name));
   return `--faults matches none of these faults:\n${names.join('\n')}`;
-}
-
-async function runSeed(options: Options, signal: AbortSignal): Promise<string | undefined> {
-  const script = join(PROJECT, 'dist/test/system/soak/keep/run.js');
-  const directory = mkdtempSync(join(tmpdir(), 'paxosd-soak-'));
-  const [file, ...words] = unshareCommand();
-  const child = spawn(file, [...words, ...INIT, process.execPath, script, JSON.stringify(options)], {
-    env: { ...process.env, TMPDIR: directory },
-    stdio: ['pipe', 'inherit', 'inherit'],
-    detached: true,
-  });
-  // Killing the run could leave a frozen file system. At the end of its input, it ends the fault and checks the data.
-  signal.addEventListener('abort', () => child.stdin.end());
-  await once(child, 'exit');
-  return child.exitCode === 0 ? undefined : `see ${directory}`;
 }
 
 export const test: SeededTest<Options> = {
@@ -58,6 +35,6 @@ export const test: SeededTest<Options> = {
       return;
     }
     const signal = seeds.catchSignals();
-    await seeds.each((seed) => runSeed({ ...options, seed }, signal));
+    await seeds.each((seed) => runIsolated('keep/run.js', { ...options, seed }, signal));
   },
 };
