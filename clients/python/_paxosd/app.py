@@ -1,5 +1,6 @@
 """The application SDK (clients/README.md, "Application")."""
 
+import inspect
 import io
 import os
 import socket
@@ -9,6 +10,7 @@ import threading
 import time
 import traceback
 from contextlib import suppress
+from functools import partial
 from typing import Any, Callable, Dict, NamedTuple, NoReturn, Optional, Sequence
 
 from .credentials import Credentials, find_credentials
@@ -207,7 +209,8 @@ def serve_app(
     with _connect(node, own) as connection:
         try:
             connection.sendall(hello)
-            _serve_lines(connection, _Handlers(handle, read, save, load, later, _Transaction(database) if database else None))
+            transaction = None if database is None else _Transaction(database)
+            _serve_lines(connection, _Handlers(handle, read, save, load, later, transaction))
         except (ConnectionError, ssl.SSLError):
             return
         except (Exception, SystemExit):
@@ -296,7 +299,8 @@ def _save_or_load(message: Received, handlers: _Handlers, responses: _Responses)
         if keep is None:
             raise TypeError("the application has no save and load handlers")
         write = keep(message.save or message.load)
-        if message.save and callable(write):
+        # Earlier releases ignored the result, which may be a callable object such as the state itself.
+        if message.save and (inspect.isroutine(write) or isinstance(write, partial)):
             threading.Thread(target=_finish_save, args=(message, write, responses), daemon=True).start()
             return b""
     except Exception as error:

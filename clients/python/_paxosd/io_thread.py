@@ -107,6 +107,11 @@ class IoThread:
             self._thread.start()
         except RuntimeError as error:
             self._end("cannot start the client's I/O thread: %s" % error)
+        except BaseException:
+            # A signal handler has raised. The thread may or may not run, so the client needs a new one.
+            self.release()
+            self._end("the start of the client's I/O thread was interrupted")
+            raise
 
     def _run(self) -> None:
         reason = CLOSED

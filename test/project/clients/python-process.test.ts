@@ -209,6 +209,24 @@ report(future.result)`,
       );
     });
 
+    it('recovers if a signal handler raises while its thread starts', async () => {
+      await expectLines(
+        `
+client = Client(servers, timeout_ms=2000)
+start = threading.Thread.start
+def interrupt(thread):
+    threading.Thread.start = start
+    raise KeyboardInterrupt
+threading.Thread.start = interrupt
+try:
+    client.request("one")
+except KeyboardInterrupt:
+    print("interrupted")
+print(client.request("two").value)`,
+        ['interrupted', 'answer to two'],
+      );
+    });
+
     it('fails at once with the cause if its thread cannot start or exits, and then recovers', async () => {
       await expectLines(
         `
