@@ -16,16 +16,8 @@
  * - After any other error, the store may have half of an entry. The epoch file is then removed and every
  *   later entry fails, until a snapshot is loaded, so that this node is not promoted with those files.
  */
-import {
-  mkdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  statSync,
-  watch,
-  writeFileSync,
-  type FSWatcher,
-} from 'node:fs';
+import { randomUUID } from 'node:crypto';
+import { mkdirSync, readFileSync, renameSync, rmSync, watch, writeFileSync, type FSWatcher } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { BackgroundSave } from 'paxosd/client';
 import { ChangesetError } from '../common/errors.js';
@@ -210,7 +202,9 @@ export class Replica {
   #publish(): void {
     const path = this.#epoch_path;
     this.#published = this.#summary;
-    const state = { ...(JSON.parse(saveEpochs(this.#epochs)) as object), databases: this.state.databases };
+    const epochs = JSON.parse(saveEpochs(this.#epochs)) as object;
+    // The inode and the timestamp would not identify a version, because both can recur within a clock tick.
+    const state = { ...epochs, databases: this.state.databases, publication: randomUUID() };
     writeFileSync(`${path}.new`, JSON.stringify(state), { mode: 0o600 });
     renameSync(`${path}.new`, path);
   }
@@ -257,12 +251,11 @@ export function readReplicaState(
 ): ReplicaState | undefined {
   const path = join(replica_dir, EPOCH_FILE);
   try {
-    const { ino, mtimeNs } = statSync(path, { bigint: true });
     const text = readFileSync(path, 'utf8');
     const { databases } = JSON.parse(text) as Pick<Epochs, 'databases'>;
     return {
       epochs: { ...loadEpochs(text), ...(databases !== undefined && { databases }) },
-      version: `${ino} ${mtimeNs}`,
+      version: text,
     };
   } catch (error) {
     onError?.(error);

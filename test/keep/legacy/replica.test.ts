@@ -1,9 +1,14 @@
 import { expect } from 'chai';
-import { readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { linkSync, readFileSync, renameSync, rmSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ChangesetError } from '../../../src/keep/common/errors.js';
 import { REJECTED_FILE, replicaPath, SPOOL_FILE } from '../../../src/keep/legacy/changeset-replica.js';
-import { Replica, readReplicaState, watchReplicaState } from '../../../src/keep/replica/replica.js';
+import {
+  EPOCH_FILE,
+  Replica,
+  readReplicaState,
+  watchReplicaState,
+} from '../../../src/keep/replica/replica.js';
 import { useTempDirectory } from '../../support/temp-directory.js';
 import { encodeChangeset } from './encoder.js';
 import { parseChunk, formatPromotion, formatChunk } from '../../../src/keep/common/log-entries.js';
@@ -98,6 +103,26 @@ describe('keep, the replica of a database', () => {
     expect(text()).to.equal('one');
     expect(next.handle(last, SESSION, 0)).to.equal('{"counts":1}');
     expect(readFileSync(replicaPath(directory(), 0)).length).to.equal(LARGE_PAGES * PAGE_BYTES);
+  });
+
+  it('publishes a new version of its state, even with the inode and the timestamp of an earlier one', async () => {
+    const replica = new Replica(directory());
+    replica.handle(HOLD, SESSION, 0);
+    const [path, reused, state] = [EPOCH_FILE, 'reused', 'state'].map((name) => join(directory(), name)) as [
+      string,
+      string,
+      string,
+    ];
+    linkSync(path, reused);
+    utimesSync(path, 1, 1);
+    const before = readReplicaState(directory())!;
+    await replica.save(state);
+    await replica.load(state);
+    // ext4 reuses inodes at once, and its timestamps may have only whole seconds.
+    writeFileSync(reused, readFileSync(path));
+    renameSync(reused, path);
+    utimesSync(path, 1, 1);
+    expect(readReplicaState(directory())!.version).not.to.equal(before.version);
   });
 
   it('rejects a changeset with an invalid chunk at its last chunk, also after loading a snapshot', async () => {
