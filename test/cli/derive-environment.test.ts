@@ -1,8 +1,8 @@
-import { mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { expect } from 'chai';
 import type { StartFlags } from '../../src/cli/commands/start.js';
 import { caveatsOf } from '../../src/cli/derive/caveats.js';
-import { classifyEnvironmentFiles } from '../../src/cli/derive/environment-files.js';
+import { classifyEnvironmentFiles, unknownKeepWarning } from '../../src/cli/derive/environment-files.js';
 import { privilegedPrefix } from '../../src/cli/derive/environment.js';
 import { factsOf } from '../../src/cli/derive/file-facts.js';
 import { serviceOf, type Service } from '../../src/cli/derive/service.js';
@@ -10,6 +10,7 @@ import type { FileFacts } from '../../src/cli/derive/unit.js';
 import { installationOfService, type Installation } from '../../src/cli/setup/installation.js';
 import { differenceWarning } from '../../src/cli/setup/program-files.js';
 import { decodeInstallation, encodeInstallation, previewInstallation } from '../../src/cli/setup/transfer.js';
+import { itUnless, lacksRoot } from '../support/skipping.js';
 import { MAIN, unitWith } from './services.js';
 import { useSandbox } from './support.js';
 
@@ -145,6 +146,28 @@ describe('the environment files of a service', () => {
     };
     const { digests = {} } = await previewInstallation(installation, flags);
     expect(Object.keys(digests)).to.eql([path('data/local.env')]);
+  });
+
+  itUnless(lacksRoot())('are compared in /run, unless pre-start may write them', async () => {
+    const directory = mkdtempSync('/run/paxosd-test-');
+    try {
+      const file = `${directory}/env`;
+      writeFileSync(file, 'A=1\n');
+      const installation = await install(serviceWith({}));
+      const flags: StartFlags = { dataDir: path('node'), environmentFile: [file] };
+      const { digests = {}, required_files } = await previewInstallation(installation, flags);
+      expect(Object.keys(digests)).to.eql([file]);
+      expect(required_files).to.eql([]);
+      const generated = await previewInstallation(installation, { ...flags, preStart: '/bin/true' });
+      expect(generated.digests).not.to.have.property(file);
+    } finally {
+      rmSync(directory, { recursive: true });
+    }
+  });
+
+  it('cause a warning if the replicated directory is unknown, and may contain them', () => {
+    expect(unknownKeepWarning(serviceWith({ [`-${KEEP}/.env`]: {} }))).to.include(`contains ${KEEP}/.env,`);
+    expect(unknownKeepWarning(serviceWith({}))).to.equal(undefined);
   });
 
   it('are compared on a joining machine, like the files that the command names', async () => {

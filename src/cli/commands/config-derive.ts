@@ -3,6 +3,7 @@ import { standardError } from '../../common/output.js';
 import { formatAddress, OptionError, type Address } from '../../index.js';
 import { targetsOf } from '../arguments/values.js';
 import { findDataDirectory } from '../derive/data-directory.js';
+import { unknownKeepWarning } from '../derive/environment-files.js';
 import { createFiles } from '../derive/files.js';
 import { nextSteps } from '../derive/next-steps.js';
 import { nodeConfig } from '../derive/node-config.js';
@@ -61,9 +62,11 @@ async function derive(target: string, flags: DeriveFlags): Promise<void> {
     );
   }
   print(steps);
+  const warning = keep === undefined ? unknownKeepWarning(service) : undefined;
+  if (warning !== undefined) standardError.write(`\n${paragraph(warning, 'WARNING: ')}`);
   for (const { name, reason } of undecidedSettings(service, keep)) {
     const text =
-      `${name} was not carried over, so the program may fail to start after a reboot or a failover. ` +
+      `${name} was not carried over exactly, so the program may fail to start after a reboot or a failover. ` +
       `Decide on it before you run these commands. ${reason}.`;
     standardError.write(`\n${paragraph(text, 'WARNING: ')}`);
   }

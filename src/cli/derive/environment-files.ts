@@ -62,6 +62,18 @@ export function classifyEnvironmentFiles(service: Service, keep: string | undefi
   };
 }
 
+/** The classification depends on the replicated directory. Warns of the files that may lie in an unknown one. */
+export function unknownKeepWarning(service: Service): string | undefined {
+  const paths = classifyEnvironmentFiles(service, undefined).early.map((setting) =>
+    setting.replace(/^-/, ''),
+  );
+  if (paths.length === 0) return undefined;
+  return (
+    `If the "keep" directory contains ${paths.join(' or ')}, do not use these files: the program would lack its ` +
+    'variables on another machine. Run "paxosd setup" for the unit with --keep DIR instead.'
+  );
+}
+
 /**
  * A permission is weak evidence that a command writes a file, because root may write any. Such a file stays with
  * systemd if reading it late would change a variable. That can give an earlier file the same problem.

@@ -106,19 +106,25 @@ async function programFiles(
   const keep = keepDirectoryOf(flags, working_directory);
   const isInstalled = (path: string): boolean =>
     !carried.includes(path) &&
-    !isVolatile(path) &&
     (keep === undefined || !(isWithin(path, keep) || isWithin(tryResolveLinks(path), keep)));
   const isIgnored = (path: string): boolean =>
     keep !== undefined && isWithin(path, keep) && isIgnoredFile(relative(keep, path), flags.keepIgnore ?? []);
+  // A command of the unit may generate a file in /run, so a missing one is no obstacle. It is not even
+  // worth a warning if `pre-start` may write it, which runs only on the primary.
+  const generated = flags.preStart === undefined ? [] : (flags.environmentFile ?? []);
+  const isGenerated = (path: string): boolean =>
+    isVolatile(path) && generated.some((setting) => setting.replace(/^-/, '') === path);
   const matching = async (settings: readonly string[]): Promise<string[]> =>
     (await Promise.all(settings.map(filesMatching))).flat();
   const settings = [...environment_files, ...(flags.environmentFile ?? [])];
   const mandatory = await matching(settings.filter((setting) => !setting.startsWith('-')));
   const environment = await matching(settings);
-  const compared = [...commandFiles(flags, working_directory), ...environment];
+  const compared = [...commandFiles(flags, working_directory), ...environment].filter(
+    (path) => !isGenerated(path),
+  );
   return {
     required_files: [...new Set([...requiredFiles(flags, working_directory), ...mandatory])].filter(
-      isInstalled,
+      (path) => isInstalled(path) && !isVolatile(path),
     ),
     digests: await digestsOf([...compared.filter(isInstalled), ...environment.filter(isIgnored)]),
   };
