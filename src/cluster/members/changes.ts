@@ -44,6 +44,7 @@ import type { Peers } from './peers.js';
 import {
   nextConfiguration,
   nextStep,
+  notAppliedText,
   votersOf,
   whyNotWithout,
   withJournals,
@@ -105,10 +106,13 @@ export class MembershipChanges {
    * this time.
    */
   #liveness_check = { no: -1, since_ms: 0 };
+  /** The generation of the voters, and the configuration number with which this process first saw it, or else 0. */
+  #voters_change: { readonly generation: number; readonly no: number };
 
   constructor(options: MembershipChangesOptions) {
     this.#options = options;
     this.#waiter = new ConditionWaiter(options.after);
+    this.#voters_change = { generation: this.#membership.generation, no: 0 };
   }
 
   #command(words: string): string {
@@ -137,12 +141,20 @@ export class MembershipChanges {
     const { state, peers, journal } = this.#options;
     const index = indexOf(member);
     if (index === state.config.self) return { answers: true, journal };
-    const { is_present, behind, lag_ms = 0, witness, ineligible } = peers.peerState(index);
+    const {
+      is_present,
+      behind,
+      lag_ms = 0,
+      changes = Infinity,
+      witness,
+      ineligible,
+    } = peers.peerState(index);
     // An older release does not report its progress, so being reachable is enough.
     const answers = is_present && (behind ?? 0) < CAUGHT_UP_ENTRIES;
     return {
       answers,
       is_lagging: lag_ms > MAX_LAG_MS + 2 * state.config.heartbeat_ms,
+      is_outdated: is_present && changes < this.#voters_change.no,
       is_unreachable: !is_present,
       is_witness: witness === true,
       on_hold: ineligible?.code === 'disk-full' ? ineligible.text : this.#options.whyNotReadmit(member),
@@ -219,6 +231,16 @@ export class MembershipChanges {
     };
   }
 
+  /**
+   * After that election, a voter may still be copying the entries before the change, and could take no part in
+   * another one. Undefined on other nodes than the leader, and once all reachable voters have applied the change.
+   */
+  get pending_voters(): { readonly in_progress: string; readonly blocked_by: string } | undefined {
+    if (this.#options.state.proposer.term === undefined) return undefined;
+    const outdated = votersOf(this.#membership).find((voter) => this.#healthOf(voter).is_outdated === true);
+    return outdated && { in_progress: 'the voters have changed', blocked_by: notAppliedText(outdated) };
+  }
+
   /** Why the change in progress is blocked; undefined if it is not, or if this node does not lead. */
   get blocked_by(): string | undefined {
     const step = this.#options.state.proposer.term === undefined ? undefined : this.#step();
@@ -231,6 +253,8 @@ export class MembershipChanges {
   poll(): void {
     this.#waiter.poll();
     const { state, handOver } = this.#options;
+    const { generation, no } = this.#membership;
+    if (generation !== this.#voters_change.generation) this.#voters_change = { generation, no };
     // A leader that has been removed must transfer leadership.
     if (state.proposer.term !== undefined && !this.#membership.voters.includes(state.config.self)) {
       return void handOver();
@@ -239,7 +263,6 @@ export class MembershipChanges {
     const step = this.#step();
     if (step?.kind === 'hand-over') return void handOver();
     if (step?.kind !== 'log') return;
-    const { no } = this.#membership;
     if (this.#liveness_check.no !== no) this.#liveness_check = { no, since_ms: this.#options.now_ms() };
     if (isDeepStrictEqual(this.#step(this.#activeSince(this.#liveness_check.since_ms)), step)) {
       this.#log(step.list);

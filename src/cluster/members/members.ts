@@ -90,7 +90,7 @@ export class Members {
     const { in_progress, blocked_by } = this.changes;
     const change =
       in_progress === undefined
-        ? (this.changes.pending_election ?? this.#address_changes.poll(peers))
+        ? (this.changes.pending_election ?? this.changes.pending_voters ?? this.#address_changes.poll(peers))
         : { in_progress, blocked_by };
     const { foreign_nodes, version, standby, keeps, unanswered } = peers;
     const around: MemberListExtras = {

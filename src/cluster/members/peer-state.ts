@@ -53,6 +53,8 @@ export interface PeerState {
   readonly lag_ms?: number | undefined;
   /** Its commit index. */
   readonly committed?: Entry | undefined;
+  /** The number of the last configuration entry that it has applied. */
+  readonly changes?: number | undefined;
   /** Its paxosd version; undefined for releases that do not report it. */
   readonly release: string | undefined;
   /** Why it should not become leader now; undefined if it is eligible. */
@@ -108,7 +110,7 @@ export const NOTHING_REPORTED: ReportedState = {
 export function reportedBy(
   greeting: AppReport &
     Pick<Greeting, 'release' | 'unfit' | 'unfit_code' | 'committed' | 'flush_ms' | 'is_delayed'> &
-    Partial<Pick<Greeting, 'heard'>>,
+    Partial<Pick<Greeting, 'heard' | 'changes'>>,
   behind: number,
 ): ReportedState {
   const {
@@ -125,6 +127,7 @@ export function reportedBy(
   const { cutover_failure, lacks_save, serves_reads, close, heard, is_unguarded } = greeting;
   return {
     committed,
+    changes: greeting.changes,
     behind,
     release,
     ineligible: readCondition(greeting.unfit, greeting.unfit_code),

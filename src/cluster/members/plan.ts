@@ -16,6 +16,8 @@ export interface MemberHealth {
   readonly answers: boolean;
   /** True if it has not shown that it has the entries that were committed a few seconds ago. */
   readonly is_lagging?: boolean;
+  /** True if it is reachable, but has not applied the latest change of the voters. */
+  readonly is_outdated?: boolean;
   /** The journal ID that it has presented; empty if there is none yet. */
   readonly journal: string;
   /** True if it is unreachable. */
@@ -60,8 +62,13 @@ export function nextStep(membership: Membership, self: number, healthOf: HealthL
   if (successor !== undefined && !isCaughtUp(successor, healthOf)) {
     return copying(successor, healthOf(successor));
   }
-  if (successor !== undefined && isCurrent(healthOf(leaving))) {
+  if (successor !== undefined && !isRemovedFirst(membership, leaving, healthOf)) {
     return admission(membership, successor, healthOf);
+  }
+  // A burst of writes just before its promotion can leave the replacement far behind.
+  const promoted = votersOf(membership).find(({ id }) => id === leaving.leaving);
+  if (promoted !== undefined && healthOf(promoted).is_outdated === true && healthOf(leaving).answers) {
+    return { kind: 'wait', why: notAppliedText(promoted) };
   }
   if (leaving.id === self) return { kind: 'hand-over' };
   const why = whyNotWithout(membership, leaving, healthOf);
@@ -71,6 +78,16 @@ export function nextStep(membership: Membership, self: number, healthOf: HealthL
 /** Whether a member would apply a change of the voters at once, and could then take part in an election. */
 function isCurrent({ answers, is_lagging }: MemberHealth): boolean {
   return answers && is_lagging !== true;
+}
+
+/** A voter that lags would block the promotion of its replacement, unless another one blocks that anyway. */
+function isRemovedFirst(membership: Membership, leaving: Member, healthOf: HealthLookup): boolean {
+  if (!healthOf(leaving).answers) return true;
+  return votersOf(membership).every((voter) => isCurrent(healthOf(voter)) === (voter !== leaving));
+}
+
+export function notAppliedText({ id }: Member): string {
+  return `member ${id} is still copying the entries before the change, and takes no part in an election until then`;
 }
 
 function isCaughtUp(member: Member, healthOf: HealthLookup): boolean {
@@ -100,9 +117,12 @@ function admission(membership: Membership, member: Member, healthOf: HealthLooku
   // impossible when growing from one voter to two.
   const enough = voters.length === 1 ? 1 : quorumSize(voters.length + 1);
   if (answering < enough) {
+    const lagging = voters.find((voter) => healthOf(voter).answers && !isCurrent(healthOf(voter)));
+    const advice =
+      lagging && `. Member ${lagging.id} lags by seconds; reduce the load until it has caught up`;
     const why =
       `member ${member.id} becomes a voter when ${enough} other ` +
-      `voters are reachable and up to date; currently: ${answering}`;
+      `voters are reachable and up to date; currently: ${answering}${advice ?? ''}`;
     return { kind: 'wait', why };
   }
   return changeRole(membership, member, 'voter', healthOf);

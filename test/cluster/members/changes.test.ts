@@ -33,6 +33,7 @@ function changesOf(
         is_present: present.includes(peer),
         idle_ms: 0,
         behind: 0,
+        changes: 0,
         release: undefined,
         ineligible,
         version: undefined,
@@ -246,5 +247,19 @@ describe('membership changes', () => {
       members: [...members, voter],
     })!;
     expect(changes.pending_election?.blocked_by).to.include('previous voters: 1, 2 and 3');
+  });
+
+  it('are incomplete while a reachable voter has not applied the new voters', () => {
+    const { state } = new OneAgent(0, 3).lead();
+    const changes = changesOf(state, [3]);
+    const { next, members } = state.learner.membership;
+    const voter: Member = { id: memberId(next), address: NEW_ADDRESS, journal: '', role: 'voter' };
+    state.learner.membership = changeMembers(state.learner.membership, {
+      next: next + 1,
+      members: [...members, voter],
+    })!;
+    changes.poll();
+    expect(changes.pending_voters?.blocked_by).to.match(/^member 4 is still copying /);
+    expect(changesOf(state, [3]).pending_voters, 'after a restart').to.equal(undefined);
   });
 });

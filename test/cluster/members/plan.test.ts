@@ -25,9 +25,9 @@ function unreachable(...ids: number[]): HealthLookup {
   return ({ id }) => ({ answers: !ids.includes(id), journal: ids.includes(id) ? '' : `j${id}` });
 }
 
-/** All members are reachable, and this one lags. */
-function lagging(lagging_id: number): HealthLookup {
-  return ({ id }) => ({ answers: true, journal: `j${id}`, is_lagging: id === lagging_id });
+/** All members are reachable, and these lag. */
+function lagging(...ids: number[]): HealthLookup {
+  return ({ id }) => ({ answers: true, journal: `j${id}`, is_lagging: ids.includes(id) });
 }
 
 /** Returns the roles that the next step logs, or its reason or kind if it logs nothing. */
@@ -54,12 +54,22 @@ describe('the next step of a membership change', () => {
   it('promotes no member while it, or a voter that the next election needs, lags by seconds', () => {
     const joining = membership('1 voter', '2 voter', '3 voter', '4 joining');
     expect(step(joining, 1, lagging(4))).to.match(/^member 4 is catching up with the log; /);
-    expect(step(joining, 1, lagging(3))).to.match(/^member 4 becomes a voter when 3 other voters /);
+    expect(step(joining, 1, lagging(3))).to.match(/^member 4 becomes a voter when 3 .* Member 3 lags /);
   });
 
   it('removes a lagging voter before it promotes its replacement', () => {
     const replacing = membership('1 voter', '2 voter', '3 voter leaving 4', '4 joining');
     expect(step(replacing, 1, lagging(3))).to.equal('1 voter, 2 voter, 3 gone, 4 joining');
+    expect(step(replacing, 1, lagging(2, 3)), 'another voter lags too').to.match(
+      /^member 4 becomes a voter /,
+    );
+  });
+
+  it('retains a replaced voter until its replacement has applied its promotion', () => {
+    const replacing = membership('1 voter', '2 voter', '3 voter leaving 4', '4 voter');
+    const healthOf: HealthLookup = (one) => ({ ...lagging()(one), is_outdated: one.id === 4 });
+    expect(step(replacing, 1, healthOf)).to.match(/^member 4 is still copying /);
+    expect(step(replacing, 1, lagging())).to.equal('1 voter, 2 voter, 3 gone, 4 voter');
   });
 
   it("does not promote a member whose release does not support the log's format", () => {

@@ -139,7 +139,8 @@ export class SimulatedPeers implements MemberPeers, Pick<Peers, 'isConnected' | 
   }
 
   /** Records a peer's greeting. Returns false if a later one has overtaken it, which a real node ignores too. */
-  greeted(from: AgentIndex, { committed, journal, count, heard, app, pair }: PeerGreeting): boolean {
+  greeted(from: AgentIndex, greeting: PeerGreeting): boolean {
+    const { committed, membership, journal, count, heard, app, pair } = greeting;
     const { state } = this;
     if (app !== undefined && count < (this.#greetings.get(from)?.count ?? 0)) return false;
     const known = Math.max(state.learner.committed, target(state));
@@ -155,7 +156,7 @@ export class SimulatedPeers implements MemberPeers, Pick<Peers, 'isConnected' | 
       journal,
       count,
       heard: heard.get(state.config.self),
-      reported: pair ? { ...reported, ...pair, committed } : reported,
+      reported: { ...reported, changes: membership.no, ...(pair && { ...pair, committed }) },
     });
     return true;
   }
