@@ -132,13 +132,15 @@ if (node !== process.execPath) {
 const scale = flags.quick ? QUICK : flags.full ? FULL : USUAL;
 const directory = { ...scale.directory, large_gb: flags.gb ?? scale.directory.large_gb };
 const programs = { names: flags.program ?? scale.programs.names, mb: flags.mb ?? scale.programs.mb };
+// The performance page also has the large size.
+const state_mb = flags.mb ?? (flags.publish ? FULL : scale).state_mb;
 const rounds = flags.rounds === undefined ? {} : { rounds: flags.rounds, paired_rounds: flags.rounds };
 const selected = { only: flags.only, peers: flags.peer };
 const selection = flags.publish ? selectionFor(readFileSync(PERFORMANCE_PAGE, 'utf8'), selected) : selected;
 
 try {
   const path = await runBench({
-    scale: { ...scale, directory, programs, state_mb: flags.mb ?? scale.state_mb, ...rounds },
+    scale: { ...scale, directory, programs, state_mb, ...rounds },
     ...selection,
     against: flags.against,
     profile: flags.profile === true,
