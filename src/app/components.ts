@@ -260,7 +260,8 @@ export class AppComponents {
     this.versions.onGreeting(from);
     // The greeting may show that no version will be named, so that the application need not wait.
     const { state, application } = this.#recovered;
-    if (state.learner.active_version === undefined && application.version !== undefined) application.wake();
+    const is_unnamed = state.learner.active_version === undefined && application.version !== undefined;
+    if (is_unnamed && !this.versions.awaits_name) application.wake();
   }
 
   /** The application's part of this node's greetings. */
