@@ -80,10 +80,21 @@ function isCurrent({ answers, is_lagging }: MemberHealth): boolean {
   return answers && is_lagging !== true;
 }
 
-/** A voter that lags would block the promotion of its replacement, unless another one blocks that anyway. */
+/**
+ * The number of voters that must be current before another member becomes one. The new voter may fail
+ * immediately, so they must form a quorum without it. That is impossible when growing from one voter to two.
+ */
+function neededForPromotion(voter_count: number): number {
+  return voter_count === 1 ? 1 : quorumSize(voter_count + 1);
+}
+
+/** A voter that lags is removed first only if that unblocks the promotion of its replacement. */
 function isRemovedFirst(membership: Membership, leaving: Member, healthOf: HealthLookup): boolean {
   if (!healthOf(leaving).answers) return true;
-  return votersOf(membership).every((voter) => isCurrent(healthOf(voter)) === (voter !== leaving));
+  if (isCurrent(healthOf(leaving))) return false;
+  const voters = votersOf(membership);
+  const current = voters.filter((voter) => isCurrent(healthOf(voter))).length;
+  return current < neededForPromotion(voters.length) && current >= neededForPromotion(voters.length - 1);
 }
 
 export function notAppliedText({ id }: Member): string {
@@ -113,9 +124,7 @@ function admission(membership: Membership, member: Member, healthOf: HealthLooku
   if (!isCaughtUp(member, healthOf)) return copying(member, healthOf(member));
   const voters = votersOf(membership);
   const answering = voters.filter((voter) => isCurrent(healthOf(voter))).length;
-  // The new voter may fail immediately, so the existing voters must form a quorum without it. That is
-  // impossible when growing from one voter to two.
-  const enough = voters.length === 1 ? 1 : quorumSize(voters.length + 1);
+  const enough = neededForPromotion(voters.length);
   if (answering < enough) {
     const lagging = voters.find((voter) => healthOf(voter).answers && !isCurrent(healthOf(voter)));
     const advice =

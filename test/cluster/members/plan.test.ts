@@ -65,6 +65,20 @@ describe('the next step of a membership change', () => {
     );
   });
 
+  it('removes a lagging voter of five first only if that unblocks its replacement', () => {
+    const replacing = membership(
+      '1 voter',
+      '2 voter',
+      '3 voter',
+      '4 voter',
+      '5 voter leaving 6',
+      '6 joining',
+    );
+    expect(step(replacing, 1, lagging(5))).to.match(/5 voter, 6 voter$/);
+    expect(step(replacing, 1, lagging(2, 5))).to.match(/5 gone, 6 joining$/);
+    expect(step(replacing, 1, lagging(2, 3, 5))).to.match(/^member 6 becomes a voter /);
+  });
+
   it('retains a replaced voter until its replacement has applied its promotion', () => {
     const replacing = membership('1 voter', '2 voter', '3 voter leaving 4', '4 voter');
     const healthOf: HealthLookup = (one) => ({ ...lagging()(one), is_outdated: one.id === 4 });
