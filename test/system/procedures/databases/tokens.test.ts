@@ -138,12 +138,14 @@ describe('an application whose commits the node chooses', function () {
 
   itUnless(skip)('does not replay the log into the database of a version without snapshots', async () => {
     const old = substitute(referenceProgram(), ['save=save, load=load, ', '']);
+    // A replay must reproduce the old version's actions, and that version sets no alarm.
+    const next = { 'app.py': substitute(guideProgram(), [/ *request\.later\(.*\n/, '']) };
     const site = new BankSite(await cluster(BANK_CLUSTER), bank(old));
     await site.open();
     await expectAgreement(site);
     const { follower } = await site.cluster.roles();
     await site.stop(follower);
-    await site.start(follower, { 'app.py': guideProgram() });
+    await site.start(follower, next);
     const isDecided = async (): Promise<true | undefined> =>
       (await site.storedBalance(follower)) > site.balance ||
       JSON.stringify((await follower.status()) ?? {}).includes('database away') ||
@@ -151,11 +153,13 @@ describe('an application whose commits the node chooses', function () {
     await eventually('a refusal or a replay', isDecided);
     expect(await site.storedBalance(follower)).to.equal(site.balance);
 
-    // The remedy that the status prints.
-    await site.stop(follower);
-    rmSync(site.directoryOf(follower), { recursive: true });
-    await site.start(follower, { 'app.py': guideProgram() });
-    await site.untilReady(follower);
+    // The remedy that the status prints. A standby commits nothing, so the upgrade must finish before the comparison.
+    for (const node of new Set([follower, ...site.members])) {
+      await site.stop(node);
+      rmSync(site.directoryOf(node), { recursive: true });
+      await site.start(node, next);
+      await site.untilReady(node);
+    }
     await expectAgreement(site);
   });
 
