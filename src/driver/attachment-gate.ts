@@ -1,6 +1,6 @@
 import type { AgentState } from '../core/state/state.js';
 import { ATTACHMENTS_FORMAT } from '../core/types/configuration.js';
-import type { AgentIndex, ConnectionId, Entry } from '../core/types/ids.js';
+import type { AgentIndex, ConnectionId, Entry, Round } from '../core/types/ids.js';
 import { MAX_REQUESTS_PER_CLIENT } from '../core/types/limits.js';
 import {
   MessageType,
@@ -28,6 +28,12 @@ const PROGRESS_TIMEOUT_FACTOR = 4;
  * wait needs a limit. TCP reaches about this rate at a round trip of 250 ms with 1.5% loss.
  */
 const MIN_DOWNLOAD_BYTES_PER_MS = 40;
+
+/**
+ * A peer closes a connection that delivers no data, and then tries again. A connection that began later than
+ * this after the start of the wait is such a retry, and shows that the download does not advance.
+ */
+const FIRST_CONNECTION_MS = 1_000;
 
 /** An input of a client connection: a message, or else the end of its input. */
 export interface ClientInput {
@@ -67,8 +73,8 @@ export class AttachmentGate {
   readonly #clients = new Map<ConnectionId, ClientInput[]>();
   #downloads = 0;
   #skipped_ticks = 0;
-  /** The commit index at which downloads were last awaited, and when that began. */
-  #waiting: { readonly committed: Entry; readonly since_ms: number } | undefined;
+  /** The round and the commit index at which downloads were last awaited, and when that began. */
+  #waiting: { readonly round: Round; readonly committed: Entry; readonly since_ms: number } | undefined;
   #is_attached = false;
 
   constructor(options: AttachmentGateOptions) {
@@ -230,19 +236,26 @@ export class AttachmentGate {
 
   /**
    * Whether the open proposals have attachments whose downloads may still be running, given the time for which
-   * nothing has been chosen. Call only while peers are downloading.
+   * nothing has been chosen. Call only while peers are downloading, the first of them since `connected_ms`.
    */
-  awaitsDownloads(now_ms: number): boolean {
+  awaitsDownloads(connected_ms: number, now_ms: number): boolean {
     const { learner, proposer } = this.#options.state;
-    const { committed } = learner;
-    let bytes = 0;
-    for (const { decree } of proposer.term?.in_flight.values() ?? []) {
-      // A name starts with the size.
-      bytes += Number.parseInt(this.#nameIn(decree.value) ?? '0', 10);
-    }
+    const { term } = proposer;
+    if (term === undefined) return false;
+    // A request that its client repeats is proposed again, but its attachment is downloaded once.
+    const names = new Set(
+      [...term.in_flight.values()].flatMap(({ decree }) => this.#nameIn(decree.value) ?? []),
+    );
+    // A name starts with the size.
+    const bytes = [...names].reduce((sum, name) => sum + Number.parseInt(name, 10), 0);
     if (bytes === 0) return false;
-    if (this.#waiting?.committed !== committed) this.#waiting = { committed, since_ms: now_ms };
-    return now_ms - this.#waiting.since_ms < bytes / MIN_DOWNLOAD_BYTES_PER_MS;
+    const { committed } = learner;
+    if (this.#waiting?.committed !== committed || this.#waiting.round !== term.round) {
+      this.#waiting = { round: term.round, committed, since_ms: now_ms };
+    }
+    const { since_ms } = this.#waiting;
+    if (connected_ms > since_ms + FIRST_CONNECTION_MS) return false;
+    return now_ms - since_ms < bytes / MIN_DOWNLOAD_BYTES_PER_MS;
   }
 
   /** Call after each batch of events. The replica exits if it cannot read an attachment. */

@@ -146,8 +146,8 @@ export interface DriverOptions {
   readonly callbacks: DriverCallbacks;
   readonly transfer: SnapshotReceiver;
   readonly attachments?: Attachments | undefined;
-  /** Whether other nodes may be downloading attachments from this one. */
-  readonly isServingAttachments?: () => boolean;
+  /** When the oldest connection began on which another node may be downloading attachments from this one. */
+  readonly downloadingSince_ms?: () => number | undefined;
   readonly hasRoomFor?: AttachmentGateOptions['hasRoomFor'];
   /** The properties of the log's consumer that concern the driver. The default is the user's application. */
   readonly consumer?: { readonly has_attachments: boolean; readonly serves_clients: boolean };
@@ -275,10 +275,11 @@ export class Driver {
   }
 
   #isInTransit(timer: TimerName): boolean {
-    const { state, ports, isServingAttachments } = this.#options;
+    const { state, ports, downloadingSince_ms } = this.#options;
     if (ports.connections !== undefined && isInTransit(timer, state, ports.connections)) return true;
-    const is_serving = timer === 'progress' && isServingAttachments?.() === true;
-    return is_serving && this.#attachments?.awaitsDownloads(ports.clock.now_ms()) === true;
+    const connected_ms = timer === 'progress' ? downloadingSince_ms?.() : undefined;
+    if (connected_ms === undefined) return false;
+    return this.#attachments?.awaitsDownloads(connected_ms, ports.clock.now_ms()) === true;
   }
 
   /** The leader's process has exited, so the leader timeout expires early. */

@@ -116,8 +116,9 @@ export class Node implements StatusSource {
   readonly #callbacks: NodeCallbacks;
   readonly #refused = new Counters<string>();
   readonly #socket: AgentSocket;
-  readonly #attachment_server = new AttachmentServer((name) =>
-    this.#recovered.snapshots.attachments.pieces(name),
+  readonly #attachment_server = new AttachmentServer(
+    (name) => this.#recovered.snapshots.attachments.pieces(name),
+    () => this.#recovered.clock.now_ms(),
   );
   #has_started = false;
   readonly #pace: PaceMonitor;
@@ -486,7 +487,7 @@ export class Node implements StatusSource {
       journal,
       transfer: snapshots.transfer,
       attachments: snapshots.attachments,
-      isServingAttachments: () => this.#attachment_server.has_downloads,
+      downloadingSince_ms: () => this.#attachment_server.downloading_since_ms,
       hasRoomFor: (purpose) => snapshots.hasRoomFor(purpose),
       consumer: this.#recovered.application.consumer,
       ports: nodePorts({ state, here: security.here, clock, socket: this.#socket, peers: this.#peers }),

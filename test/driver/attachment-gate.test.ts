@@ -162,13 +162,24 @@ describe('attachment gate (spec.md, "Attachments")', () => {
     const node = new Harness('replica', 5);
     const leader = new OneAgent().lead().client(1, hello());
     node.state.proposer.term = leader.client(1, ask(1, 'small')).state.proposer.term;
-    expect(node.gate.awaitsDownloads(0), 'without an attachment').to.equal(false);
+    expect(node.gate.awaitsDownloads(0, 0), 'without an attachment').to.equal(false);
     leader.client(1, ask(2, `{"hold":1,"no":1,"part":"${newAttachmentName(Buffer.alloc(1_000_000))}"}`));
-    expect(node.gate.awaitsDownloads(100_000)).to.equal(true);
-    expect(node.gate.awaitsDownloads(124_000)).to.equal(true);
-    expect(node.gate.awaitsDownloads(126_000)).to.equal(false);
+    expect(node.gate.awaitsDownloads(0, 100_000)).to.equal(true);
+    expect(node.gate.awaitsDownloads(0, 124_000)).to.equal(true);
+    expect(node.gate.awaitsDownloads(0, 126_000)).to.equal(false);
     node.state.learner.committed = entry(1);
-    expect(node.gate.awaitsDownloads(127_000), 'after a commit').to.equal(true);
+    expect(node.gate.awaitsDownloads(0, 127_000), 'after a commit').to.equal(true);
+  });
+
+  it('awaits no longer for a repeated request, and not for a download that has started again', () => {
+    const node = new Harness('replica', 5);
+    const leader = new OneAgent().lead().client(1, hello());
+    const value = `{"hold":1,"no":1,"part":"${newAttachmentName(Buffer.alloc(1_000_000))}"}`;
+    node.state.proposer.term = leader.client(1, ask(1, value)).client(1, ask(2, value)).state.proposer.term;
+    expect(node.gate.awaitsDownloads(0, 0)).to.equal(true);
+    expect(node.gate.awaitsDownloads(4_000, 5_000), 'on a second connection').to.equal(false);
+    expect(node.gate.awaitsDownloads(0, 24_000)).to.equal(true);
+    expect(node.gate.awaitsDownloads(0, 26_000), 'beyond the time for one copy').to.equal(false);
   });
 
   it('prolongs the progress timeout fourfold during a transfer', () => {

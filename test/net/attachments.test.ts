@@ -54,7 +54,7 @@ describe('attachments between two nodes (spec.md, "Attachments")', () => {
     connections.clear();
     logged.length = replaced.length = 0;
     [sender, receiver] = [await openStore(sender_dir()), await openStore(receiver_dir())];
-    const server = new AttachmentServer((name) => sender.pieces(name));
+    const server = new AttachmentServer((name) => sender.pieces(name), Date.now);
     listener = await openClientListener({
       address: { address: LOOPBACK, port: '0' },
       onMessage: (connection, message) => {

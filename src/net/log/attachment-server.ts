@@ -15,36 +15,49 @@ export function isAttachmentRequest(message: Message): boolean {
   );
 }
 
+interface Downloader {
+  /** When the connection requested its first attachment. */
+  readonly since_ms: number;
+  is_sending: boolean;
+}
+
 /** Sends attachments as raw bytes. A connection may request any number of them, one at a time. */
 export class AttachmentServer {
-  /** Whether a transfer is in progress, for each connection that has requested one. */
-  readonly #is_sending = new Map<ReaderConnection, boolean>();
+  /** The connections that have requested an attachment, oldest first. */
+  readonly #downloaders = new Map<ReaderConnection, Downloader>();
 
-  constructor(private readonly pieces: (name: string) => AsyncIterable<Buffer>) {}
+  constructor(
+    private readonly pieces: (name: string) => AsyncIterable<Buffer>,
+    private readonly now_ms: () => number,
+  ) {}
 
   /** Whether the connection fetches attachments. Votes depend on it, so it is exempt from backpressure. */
   serves(connection: ReaderConnection): boolean {
-    return this.#is_sending.has(connection);
+    return this.#downloaders.has(connection);
   }
 
   /**
-   * Whether a download may be in progress. The kernel accepts megabytes before they are sent, so only the
-   * receiver knows the end of one. It closes the connection after a few seconds without data.
+   * When the oldest connection that may be downloading began; undefined if there is none. The kernel accepts
+   * megabytes before they are sent, so only the receiver knows whether a download advances. It closes the
+   * connection after a few seconds without data.
    */
-  get has_downloads(): boolean {
-    return this.#is_sending.size > 0;
+  get downloading_since_ms(): number | undefined {
+    const [oldest] = this.#downloaders.values();
+    return oldest?.since_ms;
   }
 
   closed(connection: ReaderConnection): void {
-    this.#is_sending.delete(connection);
+    this.#downloaders.delete(connection);
   }
 
   async handle(connection: ReaderConnection, { objects: name = '', request }: ClientApp): Promise<void> {
-    if (this.#is_sending.get(connection) === true) {
+    const downloader = this.#downloaders.get(connection) ?? { since_ms: this.now_ms(), is_sending: false };
+    if (downloader.is_sending) {
       connection.close();
       return;
     }
-    this.#is_sending.set(connection, true);
+    downloader.is_sending = true;
+    this.#downloaders.set(connection, downloader);
     let has_started = false;
     try {
       for await (const piece of this.pieces(name)) {
@@ -65,6 +78,6 @@ export class AttachmentServer {
       }
       connection.close();
     }
-    if (this.serves(connection)) this.#is_sending.set(connection, false);
+    downloader.is_sending = false;
   }
 }
