@@ -764,6 +764,14 @@ export const ATTACHMENT_MUTANTS = {
     'A2: an attachment is deleted with the first of two entries that name it.',
     ['snapshots/attachment-store', 'this.#last_entry.set(', 'if (!$on || !this.#last_entry.has(name)) $&'],
   ],
+  restarted_download_awaited: [
+    'A leader waits for a download that the peer has started again, because it delivers no data.',
+    ['driver/attachment-gate', 'connected_ms > since_ms + FIRST_CONNECTION_MS', '!$on && $&'],
+  ],
+  download_not_awaited: [
+    'A leader steps down, or demotes its peer, during a slow download.',
+    ['driver/attachment-gate', 'now_ms - since_ms < bytes / MIN_DOWNLOAD_BYTES_PER_MS', '!$on && $&'],
+  ],
 } satisfies Record<string, Row>;
 
 export const TABLE = {

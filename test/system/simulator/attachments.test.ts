@@ -49,6 +49,28 @@ const DETECTED: readonly (readonly [Mutant, RegExp, readonly TimedAction[], numb
   ['snapshot_format_ignored', /(accepts|learns) entry/, [crash(2, 1_100, 1_700)], 1_300],
 ];
 
+/** At the lowest rate that a leader accepts, this takes 50 s. */
+const UPLOAD_BYTES = 2_000_000;
+const SLOW_DOWNLOAD_MS = 30_000;
+
+/** Three voters, or two with a tiebreaker, that have no fault before one large upload. */
+function uploadPlan(seed: number, nodes: 2 | 3, download_ms: number | undefined): Plan {
+  const upload = { bytes: UPLOAD_BYTES, ...(download_ms !== undefined && { download_ms }) };
+  return {
+    ...planWith(seed, [], 0),
+    nodes,
+    ...(nodes === 2 && { spares: 0, bucket: { faults: 0 } }),
+    network: CALM_NETWORK,
+    attachments: { share: 0.1, raise_ms: 0, upload },
+  };
+}
+
+/** For each kind of download: its duration, the mutant that treats it wrongly, and the violation. */
+const DOWNLOADS = [
+  ['wait for a slow download', SLOW_DOWNLOAD_MS, 'download_not_awaited', /has not waited/],
+  ['give up a download that delivers no data', undefined, 'restarted_download_awaited', /still waits/],
+] as const;
+
 describe('simulated clusters with attachments', function () {
   this.timeout(400_000);
 
@@ -75,6 +97,22 @@ describe('simulated clusters with attachments', function () {
       }
       expect.fail(`survives ${CANDIDATES} seeds`);
     });
+  }
+
+  for (const [behaviour, download_ms, mutant, violation] of DOWNLOADS) {
+    for (const nodes of [2, 3] as const) {
+      it(`${behaviour}, with ${nodes} voters`, async () => {
+        for (let seed = 1; seed <= (EVERY ? 10 : 1); seed++) {
+          const { failure } = await simulate(uploadPlan(seed, nodes, download_ms));
+          expect(failure?.message, `seed ${seed}`).to.equal(undefined);
+        }
+      });
+
+      itWithMutants(`detect ${mutant} with ${nodes} voters`, async () => {
+        const { failure } = await withMutantAsync(mutant, () => simulate(uploadPlan(1, nodes, download_ms)));
+        expect(failure?.message).to.match(violation);
+      });
+    }
   }
 });
 

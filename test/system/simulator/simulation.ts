@@ -19,7 +19,7 @@ import { Reader } from './clients/reader.js';
 import { Watcher } from './clients/watcher.js';
 import { FIRST_CLIENT_HOST, Network } from './world/network.js';
 import type { Rules } from './checkers/program.js';
-import { CALM_NETWORK, rulesOf, versionIndex, type Plan } from './world/plan.js';
+import { CALM_NETWORK, rulesOf, versionIndex, type Plan, type UploadPlan } from './world/plan.js';
 import { Random } from './world/random.js';
 import { Schedule } from './world/schedule.js';
 import { addresses, World } from './world/world.js';
@@ -44,6 +44,9 @@ const PEER_LOSS_MS = 4_300;
 
 /** The peer of that node must vote again within this time, which is half of the usual readmission delay. */
 const PROMPT_READMISSION_MS = 5_000;
+
+/** A leader must give up a download that delivers no data within this time, whatever its size. */
+const STALLED_DOWNLOAD_LIMIT_MS = 15_000;
 
 /** Polling interval for that condition. */
 const LIVENESS_POLL_MS = 50;
@@ -165,7 +168,9 @@ class Simulation {
       await this.#safetyPhase();
       await this.#livenessPhase();
       if (firewallOn) await this.#firewallPhase(firewallOn);
-      if (this.plan.bucket !== undefined) await this.#failoverPhase();
+      const upload = this.plan.attachments?.upload;
+      if (upload !== undefined) await this.#uploadPhase(upload);
+      else if (this.plan.bucket !== undefined) await this.#failoverPhase();
       this.#history.finish();
     } catch (thrown) {
       const { error } = this.#world.failed ?? { error: thrown };
@@ -311,6 +316,32 @@ class Simulation {
     await this.#advance(schedule.now_ms + QUIET_MS);
     await this.#await(schedule.now_ms, () => this.#lacks(this.#nodes));
     if (counters.get('terms') !== terms) throw new SimulationFailure('unrest', 'the successor was replaced');
+  }
+
+  /**
+   * Checks that a leader waits for a slow download, and not for one that delivers no data. It ends the wait by
+   * stepping down or, in a pair, by demoting its peer. Both begin a new term.
+   */
+  async #uploadPhase(upload: UploadPlan): Promise<void> {
+    const { schedule, drafts } = this.#world;
+    if (this.plan.bucket !== undefined) await this.#awaitProtection(this.#nodes);
+    const leader = this.#nodes.find(({ state }) => state?.proposer.term !== undefined)!;
+    const term = leader.state?.proposer.term;
+    const hasGivenUp = (): boolean => leader.state?.proposer.term !== term;
+    const isComplete = (): boolean => this.#clients.every(({ idle }) => idle);
+    drafts?.beginUpload(upload);
+    for (const client of this.#clients) client.requestOnce();
+    const { download_ms } = upload;
+    await this.#advance(schedule.now_ms + (download_ms ?? 0) + STALLED_DOWNLOAD_LIMIT_MS, hasGivenUp);
+    if (download_ms !== undefined && hasGivenUp()) {
+      throw new SimulationFailure('unrest', `node ${leader.index} has not waited for a slow download`);
+    }
+    if (download_ms === undefined && !hasGivenUp()) {
+      throw new SimulationFailure('liveness', `node ${leader.index} still waits for a stalled download`);
+    }
+    // Only a pair can continue without a download.
+    if (download_ms === undefined && this.plan.bucket === undefined) return;
+    await this.#await(schedule.now_ms, () => (isComplete() ? undefined : 'the upload has no response'));
   }
 
   /**

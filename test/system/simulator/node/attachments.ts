@@ -11,6 +11,7 @@ import { mustHold } from '../report/failure.js';
 import type { Drafts } from '../world/attachments.js';
 import { DiskFile } from '../world/disk-file.js';
 import { DIRECTORY } from '../world/disk.js';
+import type { UploadPlan } from '../world/plan.js';
 import type { Core, Process } from './process.js';
 
 const ATTACHMENTS = attachmentsPath(DIRECTORY);
@@ -27,6 +28,8 @@ const POLL_MS = 100;
 export class ProcessAttachments {
   /** The attachment that the latest record of each entry names. */
   readonly #names = new Map<number, string>();
+  /** The open connections on which peers download from this process, oldest first. */
+  readonly #downloads = new Set<{ readonly since_ms: number }>();
   #has_begun = false;
 
   constructor(
@@ -41,6 +44,16 @@ export class ProcessAttachments {
 
   get is_running(): boolean {
     return this.#has_begun && !this.process.dead;
+  }
+
+  get is_leader(): boolean {
+    return this.core.state.proposer.term !== undefined;
+  }
+
+  /** When the oldest download from this process began, by its own clock. */
+  get downloading_since_ms(): number | undefined {
+    const [oldest] = this.#downloads;
+    return oldest?.since_ms;
   }
 
   begin(): void {
@@ -98,6 +111,8 @@ export class ProcessAttachments {
     const { process, drafts } = this;
     const { network, schedule, addresses, counters, calm } = process.world;
     const [here, there] = [process.machine.index, indexOfAddress(addresses, address) ?? -1];
+    const upload = drafts.uploadOf(name);
+    if (upload !== undefined) return this.#download(drafts.processes.get(there), name, upload);
     const carry = (deliver: () => void): void =>
       void schedule.after(network.delay_ms(), () => {
         if (!network.isCut(here, there) && !network.isCut(there, here)) deliver();
@@ -119,6 +134,22 @@ export class ProcessAttachments {
         } else fail(new Error('the connection was refused'));
       });
     });
+  }
+
+  /** Fetches the large attachment. The peer sees only that the connection is open, not whether data arrives. */
+  async #download(
+    peer: ProcessAttachments | undefined,
+    name: string,
+    { download_ms }: UploadPlan,
+  ): Promise<Buffer> {
+    if (peer?.is_running !== true) throw new Error('the connection was refused');
+    const bytes = await peer.#read(name);
+    const connection = { since_ms: peer.process.world.schedule.now_ms / peer.process.machine.timerSpeed };
+    peer.#downloads.add(connection);
+    await new Promise<void>((resolve) => this.process.after(download_ms ?? TIMEOUT_MS, resolve));
+    peer.#downloads.delete(connection);
+    if (download_ms === undefined) throw new Error('no data');
+    return bytes;
   }
 
   async #read(name: string): Promise<Buffer> {

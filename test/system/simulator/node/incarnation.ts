@@ -121,6 +121,7 @@ export class Incarnation implements Core {
       callbacks: this.#callbacks(),
       transfer: snapshots?.transfer ?? NO_SNAPSHOTS,
       attachments: store,
+      downloadingSince_ms: () => this.#attachments?.downloading_since_ms,
       consumer:
         plan.attachments?.raise_ms !== undefined && plan.witness !== machine.index ? REPLICA : APPLICATION,
       read_guard: {

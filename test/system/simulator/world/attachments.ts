@@ -2,7 +2,7 @@ import type { Value } from '../../../../src/core/types/value.js';
 import { ATTACHMENTS_FORMAT } from '../../../../src/core/types/configuration.js';
 import { attachmentOf, newAttachmentName } from '../../../../src/snapshots/attachments.js';
 import type { ProcessAttachments } from '../node/attachments.js';
-import type { AttachmentsPlan } from './plan.js';
+import type { AttachmentsPlan, UploadPlan } from './plan.js';
 import { Random } from './random.js';
 import type { World } from './world.js';
 
@@ -24,6 +24,8 @@ export class Drafts {
   readonly random: Random;
   readonly #contents = new Map<string, Buffer>();
   #values = 0;
+  /** The large attachment, once its upload has begun. */
+  #upload: { readonly name: string; readonly plan: UploadPlan } | undefined;
 
   constructor(
     private readonly world: World,
@@ -39,15 +41,30 @@ export class Drafts {
   /** A unique value that names an attachment, or undefined for an ordinary value. */
   drawValue(): string | undefined {
     const { random } = this;
+    if (this.#upload !== undefined) return this.#valueWith(this.#upload.name);
     if (!random.chance(this.plan.share)) return undefined;
     const earlier = [...this.#contents.keys()].slice(-20);
-    const name = earlier.length > 0 && random.chance(REUSE) ? random.pick(earlier) : this.#newName();
+    const is_reused = earlier.length > 0 && random.chance(REUSE);
+    return this.#valueWith(is_reused ? random.pick(earlier) : this.#newName(random.integer(1, MAX_BYTES)));
+  }
+
+  /** From now on, every value names one large attachment, whose draft is on the leader. */
+  beginUpload(plan: UploadPlan): void {
+    this.#upload = { name: this.#newName(plan.bytes), plan };
+  }
+
+  /** The plan of the upload, if it has this attachment. */
+  uploadOf(name: string): UploadPlan | undefined {
+    return this.#upload?.name === name ? this.#upload.plan : undefined;
+  }
+
+  #valueWith(name: string): string {
     return `{"hold":1,"no":${++this.#values},"part":"${name}"}`;
   }
 
-  #newName(): string {
+  #newName(length: number): string {
     const no = String(this.#contents.size);
-    const bytes = Buffer.alloc(this.random.integer(1, MAX_BYTES), `attachment ${no};`);
+    const bytes = Buffer.alloc(length, `attachment ${no};`);
     const name = newAttachmentName(bytes, no.padStart(24, '0'));
     this.#contents.set(name, bytes);
     return name;
@@ -67,6 +84,7 @@ export class Drafts {
     const { random, running, world } = this;
     const name = this.nameIn(value);
     if (name === undefined || running.length === 0 || (!world.calm && random.chance(NO_DRAFT))) return;
-    random.pick(running).writeDraft(name, world.calm ? 5_000 : random.spread(5, 5_000));
+    const primary = this.uploadOf(name) ? running.find(({ is_leader }) => is_leader) : random.pick(running);
+    primary?.writeDraft(name, world.calm ? 5_000 : random.spread(5, 5_000));
   }
 }

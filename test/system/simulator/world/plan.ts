@@ -279,6 +279,14 @@ export interface AttachmentsPlan {
   readonly raise_ms?: number;
   /** Probability that a node's disk damages one in 100 ms. Default 0. */
   readonly damage?: number;
+  /** If set, the healed cluster receives one large attachment. */
+  readonly upload?: UploadPlan;
+}
+
+export interface UploadPlan {
+  readonly bytes: number;
+  /** The duration of a download. Without it, connections open but deliver no data, as with a wrong MTU. */
+  readonly download_ms?: number;
 }
 
 /** Each flaw leaves one of the two guarantees that a claim can rely on. */
