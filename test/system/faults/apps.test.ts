@@ -2,13 +2,15 @@ import { expect } from 'chai';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { AgentStatus } from '../../../src/server/monitoring/status.js';
-import type { Cluster, TestNode } from '../../support/cluster.js';
+import type { Cluster, LogEntry, TestNode } from '../../support/cluster.js';
 import { useClusters } from '../../support/cluster-hooks.js';
 import { eventually, gone, PROJECT, type Program } from '../../support/process.js';
 import { errorCode, type RawClient } from '../../support/process-wire.js';
 import { seededRandom, SEED } from './support/random.js';
+import { LogCollector } from './support/expected-responses.js';
+import { expectLinearizable } from './support/history.js';
 import { checkedTitle } from './support/porcupine.js';
-import { expectConsistent, mixedTimeouts, load } from './support/load.js';
+import { expectAlive, expectConsistent, expectInLog, mixedTimeouts, load } from './support/load.js';
 import { deep, FAULTS_TIMEOUT_MS, itSlow } from '../../support/depth.js';
 
 /** Acknowledged requests between two faults. */
@@ -43,6 +45,14 @@ const INVALID_RESPONSE_CODES = ['app-refused', 'app-twice', 'app-never-sent', 'a
 interface Working {
   readonly leader: TestNode;
   readonly pid: number;
+}
+
+/** Expects that every node has the entries of `log` after its newest snapshot, which no compaction removes. */
+async function expectSuffixes(all: Cluster, log: readonly LogEntry[]): Promise<void> {
+  for (const node of all.running) {
+    const first = (await node.status())?.snapshots?.kept.at(-1)?.entry ?? 0;
+    expect(await all.log(node, log.length, first), node.name).to.eql(log.slice(first));
+  }
 }
 
 /** Waits for a leader with a connected application whose pid is not in `seen`. */
@@ -232,6 +242,8 @@ describe(checkedTitle('faults: applications'), function () {
     `row 63: Done from a client stops the leader cleanly under load and another node takes over, ${DONES} times`,
     async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp' });
+      // Each stop saves a snapshot, so the nodes compact their logs.
+      const collector = new LogCollector(all);
       const work = load(all);
       for (let done = 0; done < DONES; done++) {
         await work.more(BETWEEN);
@@ -244,7 +256,13 @@ describe(checkedTitle('faults: applications'), function () {
         await leader.start();
       }
       await work.more(BETWEEN);
-      await expectConsistent(all, work);
+      await expectAlive(all);
+      await work.stop();
+      await work.readAll();
+      const log = await collector.finish();
+      await expectSuffixes(all, log);
+      expectInLog(log, work.acknowledged, work.refused);
+      await expectLinearizable(work.history);
     },
   );
 

@@ -51,7 +51,16 @@ describe('faults: calls', function () {
       ],
     });
     const client = all.client(SHORT_TIMEOUTS);
-    const orders: string[] = [];
+    const completed = (order: string): Promise<boolean> =>
+      eventually(
+        `the completion of ${order}`,
+        async () => ((await client.read(order)).value === `done charged ${order}` ? true : undefined),
+        { timeout_ms: RESTART_TIMEOUT_MS },
+      );
+    // A failover gives `unknown` to the calls of requests that precede the first time entry (spec.md, "Calls").
+    const orders = ['first order'];
+    await client.request('first order');
+    await completed('first order');
     for (let kill = 0; kill < KILLS; kill++) {
       const killed = killAt(await all.leader(), kill % 2 === 0 ? 'before' : 'after');
       const wanted = Array.from({ length: BETWEEN }, (_, i) => `order ${kill}.${i}`);
@@ -59,13 +68,7 @@ describe('faults: calls', function () {
       orders.push(...wanted);
       await killed;
     }
-    for (const order of orders) {
-      await eventually(
-        `the completion of ${order}`,
-        async () => ((await client.read(order)).value === `done charged ${order}` ? true : undefined),
-        { timeout_ms: RESTART_TIMEOUT_MS },
-      );
-    }
+    for (const order of orders) await completed(order);
     expect([...charges.charged.values()].sort()).to.eql([...orders].sort());
     const again = [...charges.tries.values()].filter((tries) => tries > 1);
     expect(again.length, 'retried calls').to.be.at.least(KILLS / 2);
