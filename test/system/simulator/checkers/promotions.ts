@@ -13,11 +13,14 @@ const MAX_LAG_MS = 4_000;
 export class Promotions {
   /** By node: each increase of its commit index, over all its processes. */
   readonly #commits = new Map<number, { readonly committed: number; readonly at_ms: number }[]>();
+  /** By node: the state of its latest process. `#commits` lacks the result of its last step. */
+  readonly #learners = new Map<number, AgentState['learner']>();
 
   /** Call before each step of a node. */
   onEvent(node: number, { learner }: AgentState, event: Event, now_ms: number): void {
     const commits = this.#commits.get(node) ?? [];
     this.#commits.set(node, commits);
+    this.#learners.set(node, learner);
     if (learner.committed > this.#highest(node)) {
       commits.push({ committed: learner.committed, at_ms: now_ms });
     }
@@ -25,7 +28,8 @@ export class Promotions {
     const earlier = commits.findLast(({ at_ms }) => at_ms < now_ms - MAX_LAG_MS)?.committed ?? 0;
     for (const member of learner.membership.members.filter(({ role }) => role === 'joining')) {
       const after = event.configuration.list?.members.find(({ id }) => id === member.id);
-      const reached = this.#highest(indexOf(member));
+      const index = indexOf(member);
+      const reached = Math.max(this.#highest(index), this.#learners.get(index)?.committed ?? 0);
       mustHold(
         after?.role !== 'voter' || reached >= earlier,
         '22 promotion',
