@@ -37,6 +37,8 @@ export interface Remedy {
   readonly printed: RegExp;
   /** Set if the manual makes the refusal a step of the procedure. */
   readonly is_step?: boolean;
+  /** Set if it removes what an interrupted command has left. */
+  readonly removes_leftovers?: true;
   /** Follows the advice. Returns the next command if that differs. */
   readonly follow: (match: RegExpExecArray) => Promise<readonly string[] | undefined>;
 }
@@ -61,6 +63,7 @@ const MAX_REFUSALS = 4;
 /** The remedy if a killed command has left its staging directory. */
 const REMOVE_STAGING: Remedy = {
   printed: /(\S+) is not empty\. It belongs to an earlier or running attempt/,
+  removes_leftovers: true,
   follow: ([, path]) => {
     rmSync(path!, { recursive: true });
     return Promise.resolve(undefined);
@@ -154,7 +157,7 @@ export class Trial {
       }
       this.noteRefusal(stderr, remedy.is_step);
       // Another interruption would only cause the same refusal.
-      if (remedy === REMOVE_STAGING) writes_in = undefined;
+      if (remedy.removes_leftovers === true) writes_in = undefined;
       words = (await remedy.follow(remedy.printed.exec(stderr)!)) ?? words;
     }
   }

@@ -46,6 +46,7 @@ export async function joinCluster(trial: Trial, machine: FilesMachine, member: F
 export function removeOutput(path: string): Remedy {
   return {
     printed: /Specify an empty or new directory|Remove it or specify another file/,
+    removes_leftovers: true,
     follow: () => {
       rmSync(path, { recursive: true });
       return Promise.resolve(undefined);
