@@ -3,6 +3,7 @@ import { wasExecuted } from '../../../../src/core/safety/learner.js';
 import type { AppRead } from '../../../../src/core/types/effect.js';
 import type { PendingAction } from '../../../../src/core/types/pending-action.js';
 import type { Entry } from '../../../../src/core/types/ids.js';
+import { errorCode } from '../../../../src/common/errors.js';
 import { JournalError } from '../../../../src/journal/journal-error.js';
 import type { NodeSnapshots } from '../../../../src/cluster/snapshots/node-snapshots.js';
 import type { SavingApp } from '../../../../src/cluster/snapshots/snapshot-scheduler.js';
@@ -75,7 +76,10 @@ export class SteadyApp implements NodeApp {
       },
       counts: () => true,
       choose: states && (() => states.choose()),
-      mayChooseAgain: (error) => error instanceof JournalError && error.code === 'unreadable',
+      mayChooseAgain: (error) =>
+        error instanceof JournalError
+          ? error.code === 'unreadable'
+          : error instanceof Error && errorCode(error) === 'EIO',
       onAttached: (first, reads, beginning) => {
         // The application will not produce these responses again.
         if (beginning !== undefined) driver.dispatch({ type: 'recalled', answers: beginning.answers });
