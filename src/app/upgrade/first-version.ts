@@ -109,6 +109,8 @@ export function stepUnifying(
   if (view.round !== round || is_interrupted) return backToServing(state);
   switch (phase.name) {
     case 'draining':
+      // An application that crashes at a request never drains, and the pause would block the skip of that entry.
+      if (view.app.ability === 'unable') return backToServing(state);
       if (state.calls !== 'drained') return unchanged(state);
       if (!phase.is_paused) {
         return transition(
