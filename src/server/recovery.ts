@@ -142,6 +142,8 @@ export async function recover(deps: RecoveryOptions): Promise<Recovered> {
   const earlier = await note.begin(logLength(state), filesAtStart(state));
   if (isForgotten(state)) throw removalOf(state, identity, options);
   const began = journal.groups;
+  // The start record is durable before a node responds, so a journal without a group was never used.
+  if (began === 0) unanswered_index.onFirstStart();
   await journal.writeStartRecord(state.learner.committed);
   const notes = await readMemberMetadata(data_dir, identity.agents);
   const address = await resolveListenAddress(identity, options);

@@ -31,6 +31,15 @@ export class UnansweredIndex {
     this.#voters = voters;
   }
 
+  /**
+   * Call after the replay of the journal, if no process has run on this directory before. Such a node has sent no
+   * response. A log that it has nevertheless was restored, and another cluster has responded to those entries.
+   */
+  onFirstStart(): void {
+    const { learner, acceptor } = this.state;
+    if (learner.committed === 0 && acceptor.length === 0) this.#from ??= entryOf(0);
+  }
+
   /** The fields to store at shutdown. */
   get stored(): { readonly silent_from: Entry | undefined; readonly voters: readonly AgentIndex[] } {
     return { silent_from: this.#leads ? this.#index_after_term : this.from, voters: this.#voters };

@@ -98,6 +98,17 @@ describe("a node's index of unanswered entries", () => {
     expect(unanswered.from).to.equal(undefined);
   });
 
+  it('is 0 at the first start, unless the log was restored', () => {
+    const created = new UnansweredIndex(new OneAgent(1, 3, { has_app: true }).state, undefined);
+    created.onFirstStart();
+    expect(created.from).to.equal(0);
+    const { state } = new OneAgent(1, 3, { has_app: true });
+    state.learner.committed = entry(5);
+    const restored = new UnansweredIndex(state, undefined);
+    restored.onFirstStart();
+    expect(restored.from).to.equal(undefined);
+  });
+
   it('starts at the first read index that a leader sends, if the node has stored none', () => {
     const one = new OneAgent(1, 3, { has_app: true }).message(0, heartbeat(0, 0, 3));
     const unanswered = new UnansweredIndex(one.state, undefined);

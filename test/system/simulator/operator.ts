@@ -156,25 +156,22 @@ export class Operator {
 
   /** Whether the fault model allows paxosd to wait for the operator. */
   #isExempt(nodes: readonly Node[], reason: string): boolean {
-    const { plan, checker, disturbed_ms, crashed_at } = this.world;
+    const { plan, disturbed_ms, crashed_at } = this.world;
     if (plan.snapshots === undefined || disturbed_ms > this.#served_ms - AFTEREFFECT_MS) return true;
     // The application's own crash has ended the last process before it could save its state.
     const isSaved = ({ disk }: Node): boolean =>
       disk.durableSnapshots.some(({ entry }) => entry === crashed_at);
     if (crashed_at !== undefined && !nodes.some(isSaved)) return true;
     // No process has a response to a poison request, and a lost or crashed member cannot deny having sent one.
-    // Neither can a new member that has first heard from a leader after that request.
-    const mayHaveResponded = ({ index, retired, recovered_ms }: Node): boolean =>
-      retired ||
-      recovered_ms > this.#served_ms ||
-      (checker.first_unanswered.get(index) ?? 0) > entryIn(reason);
+    const mayHaveResponded = ({ retired, recovered_ms }: Node): boolean =>
+      retired || recovered_ms > this.#served_ms;
     return this.#isPoisoned(reason) && nodes.some(mayHaveResponded);
   }
 
   /** Whether the active version crashes at the entry that the message names. */
   #isPoisoned(reason: string): boolean {
     const { plan, checker } = this.world;
-    const { executed, value = '' } = checker.model.outcome(entryIn(reason)) ?? {};
+    const { executed, value = '' } = checker.model.outcome(Number(/entry (\d+)/.exec(reason)?.[1])) ?? {};
     return executed === true && this.#active < FIXED && isPoison(value, plan.versions?.deadly_one_of);
   }
 
@@ -227,10 +224,6 @@ export class Operator {
       () => `node ${leader.index} reports a false divergence: ${reason}`,
     );
   }
-}
-
-function entryIn(message: string): number {
-  return Number(/entry (\d+)/.exec(message)?.[1]);
 }
 
 /** An empty log needs no version. */

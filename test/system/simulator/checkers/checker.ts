@@ -61,8 +61,6 @@ export class Checker {
   #generation = 0;
   /** Node → the last entry whose result it has shown to a client, in any incarnation. */
   readonly #revealed = new Map<number, number>();
-  /** By node: its first report of unanswered entries. A new node adopts the leader's commit index for it. */
-  readonly first_unanswered = new Map<number, Entry>();
 
   /** `nodes` of the `machines` are voters initially. */
   readonly calls = new ExpectedCalls();
@@ -507,7 +505,6 @@ export class Checker {
 
   /** A node's report of unanswered entries must be true (15), even if no activation relies on it in this run. */
   onUnansweredReport(node: number, from: Entry | undefined): void {
-    if (from !== undefined && !this.first_unanswered.has(node)) this.first_unanswered.set(node, from);
     const revealed = this.#revealed.get(node) ?? -1;
     mustHold(
       from === undefined || from > revealed,

@@ -72,6 +72,8 @@ export class Node implements Listener, Machine, CheckedNode {
   refused = false;
   /** When the node last started after a crash. It cannot know which responses it has sent until then. */
   recovered_ms = -Infinity;
+  /** Stands for the start record in a real node's journal. */
+  #has_started = false;
   /** The version of the application's installed files. */
   app_version: number;
   knows_version: boolean;
@@ -276,6 +278,8 @@ export class Node implements Listener, Machine, CheckedNode {
     world.enter(() => this.#assemble(boot, journal, beginning));
     if (this.#boot !== boot || boot.incarnation === undefined) return;
     await boot.responses?.note.begin(entryOf(0), filesAtStart(boot.state));
+    if (!this.#has_started) boot.responses?.unanswered_index.onFirstStart();
+    this.#has_started = true;
     if (boot.snapshots !== undefined) await boot.incarnation.attach();
     world.enter(() => this.#begin(boot));
   }
