@@ -135,8 +135,7 @@ export async function recover(deps: RecoveryOptions): Promise<Recovered> {
   cleanup.add(() => flight_recorder.saveIfFailed());
   const flushes = new Flushes();
   const journal = await readJournal(state, identity, flushes, snapshots, deps);
-  const { leader_timeout_ms } = state.config;
-  const disk_watch = new DiskWatch({ leader_timeout_ms, log });
+  const disk_watch = new DiskWatch({ leader_timeout_ms: state.config.leader_timeout_ms, log });
   flushes.watch(disk_watch);
   cleanup.add(() => journal.close().finally(() => disk_watch.stop()));
   const earlier = await note.begin(logLength(state), filesAtStart(state));

@@ -109,6 +109,20 @@ describe("a node's index of unanswered entries", () => {
     expect(restored.from).to.equal(undefined);
   });
 
+  it('of a new member advances when a snapshot removes the voters that it has joined', () => {
+    const { state } = new OneAgent(1, 3, { has_app: true });
+    const { learner } = state;
+    learner.membership = { ...learner.membership, voters: [agentIndex(0)] };
+    const unanswered = new UnansweredIndex(state, undefined);
+    unanswered.onFirstStart();
+    unanswered.handled();
+    expect(unanswered.from).to.equal(0);
+    learner.committed = entry(900);
+    learner.membership = { ...learner.membership, voters: [agentIndex(1)] };
+    unanswered.handled();
+    expect(unanswered.from).to.equal(900);
+  });
+
   it('starts at the first read index that a leader sends, if the node has stored none', () => {
     const one = new OneAgent(1, 3, { has_app: true }).message(0, heartbeat(0, 0, 3));
     const unanswered = new UnansweredIndex(one.state, undefined);
