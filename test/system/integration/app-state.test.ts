@@ -130,11 +130,12 @@ describe('integration: the applications of docs/guides/applications.md', functio
       const lagging = followers[0]!;
       await lagging.kill();
       const others = all.nodes.filter((node) => node !== lagging);
-      for (
-        let rounds = 0;
-        others.some((node) => node.process.log('journal-compacted').length < 2);
-        rounds++
-      ) {
+      const missed = await all.settled(others);
+      const isCompacted = async (): Promise<boolean> => {
+        const statuses = await Promise.all(others.map((node) => node.status()));
+        return statuses.every((status) => (status?.snapshots?.log_from ?? 0) > missed);
+      };
+      for (let rounds = 0; !(await isCompacted()); rounds++) {
         expect(rounds, 'rounds until log compaction').to.be.below(60);
         await log(100);
       }
