@@ -145,7 +145,7 @@ describe('simulated applications whose commits the node chooses', function () {
   }
 
   itWithMutants('reveal the mutant standby_commits_replay through an outage', async () => {
-    const run = () => simulate(interruptedReplay(1, 'stop'));
+    const run = () => simulate(interruptedReplay(2, 'stop'));
     expect((await withMutantAsync('standby_commits_replay', run)).failure?.kind).to.equal('liveness');
   });
 });

@@ -153,7 +153,7 @@ describe('simulated stops and application upgrades', function () {
 
   for (const [cluster, plan, mutant] of [
     ['three voters', hiddenActivation(2, 3), 'activation_stays_hidden'],
-    ['a pair', hiddenActivation(4, 2), 'claim_ignores_activation'],
+    ['a pair', hiddenActivation(2, 2), 'claim_ignores_activation'],
     ['three voters with stale reads', withStaleReads(6), 'stale_reads_unguarded'],
   ] as const) {
     it(`an activation on one disk of ${cluster} cannot change a later response`, async () => {
