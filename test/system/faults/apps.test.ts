@@ -51,6 +51,7 @@ interface Working {
 async function expectSuffixes(all: Cluster, log: readonly LogEntry[]): Promise<void> {
   for (const node of all.running) {
     const first = (await node.status())?.snapshots?.kept.at(-1)?.entry ?? 0;
+    expect(first, `the newest snapshot of ${node.name}`).to.be.below(log.length);
     expect(await all.log(node, log.length, first), node.name).to.eql(log.slice(first));
   }
 }
