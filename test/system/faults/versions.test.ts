@@ -114,7 +114,7 @@ async function restartAll(all: Cluster, version: number): Promise<void> {
 }
 
 describe(checkedTitle('faults: application upgrades'), function () {
-  // The test restarts nodes about 40 times, which takes 90 s on two idle cores.
+  // The test restarts nodes about 40 times, which takes several minutes even on an idle machine.
   this.timeout(4 * FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
 
