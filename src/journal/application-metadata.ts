@@ -19,6 +19,11 @@ interface MetadataFields {
   readonly silent_from?: Entry | undefined;
   /** The voters when `silent_from` was recorded. It covers the responses of all voters removed before. */
   readonly voters?: readonly AgentIndex[] | undefined;
+  /**
+   * The number of groups in the journal when `silent_from` was recorded. Releases up to 0.2.0 send responses
+   * without clearing that index, but never without writing to the journal.
+   */
+  readonly groups?: number | undefined;
   /** See `FileTrust`. Release 1.0.0 reads `is_foreign` too. */
   readonly is_foreign?: boolean | undefined;
   readonly is_unknown?: boolean | undefined;
@@ -81,6 +86,10 @@ export class ApplicationMetadata {
 
   get voters(): readonly AgentIndex[] | undefined {
     return this.noted.voters;
+  }
+
+  get groups(): number | undefined {
+    return this.noted.groups;
   }
 
   get files(): FileTrust {
@@ -146,6 +155,7 @@ function read(text: string): MetadataFields {
     const {
       silent_from,
       voters,
+      groups,
       is_foreign,
       is_unknown,
       used_by,
@@ -157,6 +167,7 @@ function read(text: string): MetadataFields {
     return {
       ...(isIndex(silent_from) && { silent_from: entryOf(Number(silent_from)) }),
       ...(Array.isArray(voters) && voters.every(isIndex) && { voters: voters.map(Number).map(agentIndex) }),
+      ...(isIndex(groups) && { groups: Number(groups) }),
       ...(isIndex(earlier) && { earlier: entryOf(Number(earlier)) }),
       ...(is_foreign === true && { is_foreign }),
       ...(is_unknown === true && { is_unknown }),

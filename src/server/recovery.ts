@@ -119,8 +119,7 @@ export async function recover(deps: RecoveryOptions): Promise<Recovered> {
   const state = firstState(identity, options);
   const snapshots = await openSnapshots(data_dir, log);
   const note = await ApplicationMetadata.open(disk, data_dir);
-  const unanswered_index = await takeUnansweredIndex(note, state);
-  cleanup.add(() => note.keep(unanswered_index.stored));
+  const { unanswered_index, onJournalRead } = await takeUnansweredIndex(note, state, cleanup);
   const programs = await callPrograms(options, log);
   const { states } = snapshots;
   const { application, record } = await openApplication(identity, options, { states, note, log });
@@ -135,14 +134,13 @@ export async function recover(deps: RecoveryOptions): Promise<Recovered> {
   cleanup.add(() => flight_recorder.saveIfFailed());
   const flushes = new Flushes();
   const journal = await readJournal(state, identity, flushes, snapshots, deps);
+  onJournalRead(journal);
   const disk_watch = new DiskWatch({ leader_timeout_ms: state.config.leader_timeout_ms, log });
   flushes.watch(disk_watch);
   cleanup.add(() => journal.close().finally(() => disk_watch.stop()));
   const earlier = await note.begin(logLength(state), filesAtStart(state));
   if (isForgotten(state)) throw removalOf(state, identity, options);
   const began = journal.groups;
-  // The start record is durable before a node responds, so a journal without a group was never used.
-  if (began === 0) unanswered_index.onFirstStart();
   await journal.writeStartRecord(state.learner.committed);
   const notes = await readMemberMetadata(data_dir, identity.agents);
   const address = await resolveListenAddress(identity, options);
@@ -250,9 +248,26 @@ function readJournal(
   });
 }
 
-/** The stored index is valid only while the node is down, so it is cleared now and stored again at shutdown. */
-async function takeUnansweredIndex(note: ApplicationMetadata, state: AgentState): Promise<UnansweredIndex> {
+/**
+ * The stored index is valid only while the node is down, so it is cleared now and stored again at shutdown. Call
+ * this before the journal is opened, so that the index is stored after the journal's last write.
+ */
+async function takeUnansweredIndex(
+  note: ApplicationMetadata,
+  state: AgentState,
+  cleanup: CleanupStack,
+): Promise<{ unanswered_index: UnansweredIndex; onJournalRead: (journal: Journal) => void }> {
   const unanswered_index = new UnansweredIndex(state, note.silent_from, note.voters);
-  await note.keep({ silent_from: undefined, voters: undefined });
-  return unanswered_index;
+  const stored_groups = note.groups;
+  let opened: Journal | undefined;
+  await note.keep({ silent_from: undefined, voters: undefined, groups: undefined });
+  cleanup.add(() => note.keep({ ...unanswered_index.stored, groups: opened?.groups ?? stored_groups }));
+  const onJournalRead = (journal: Journal): void => {
+    opened = journal;
+    // Releases 0.3.0 to 1.0.0 store the index without the number of groups.
+    if (stored_groups !== undefined && stored_groups !== journal.groups) unanswered_index.discardStored();
+    // The start record is durable before a node responds, so a journal without a group was never used.
+    if (journal.groups === 0) unanswered_index.onFirstStart();
+  };
+  return { unanswered_index, onJournalRead };
 }
