@@ -69,6 +69,8 @@ async function takeover(all: Cluster, version: number, step: Step): Promise<Test
   };
   await restart(first, version);
   await first.until('a standby application', ({ app }) => app.state === 'connected');
+  // A stopping node saves too, and would wait for 30 s if that were blocked.
+  await stop(second);
   // Block the leader's save, so that an earlier load is not mistaken for that of the cutover.
   if (step !== 'names') await hold(all, 'saves');
   const saves = next('saves', [leader]);
@@ -114,7 +116,7 @@ async function restartAll(all: Cluster, version: number): Promise<void> {
 }
 
 describe(checkedTitle('faults: application upgrades'), function () {
-  // The test restarts nodes about 40 times, which takes several minutes even on an idle machine.
+  // The test restarts nodes about 40 times, which takes several minutes on a busy machine.
   this.timeout(4 * FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
 
