@@ -196,6 +196,7 @@ function handle(agent: AgentState, out: Outbox, event: Event): void {
       return onClientClosed(agent, event.connection);
     case 'app-attached':
     case 'app-version':
+    case 'app-confirmed':
     case 'app-busy':
     case 'app-window':
     case 'app-invalid':

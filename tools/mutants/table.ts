@@ -519,6 +519,10 @@ export const PROTOCOL_MUTANTS = {
     'A stopping leader makes clients wait for a snapshot although a successor stays.',
     ['app/upgrade/stop', 'if (stop.transferred_in === round', '$& || $on'],
   ],
+  admits_before_start: [
+    'A leader logs requests before a process of its application has started.',
+    ['core/clients/system-entries', 'if (awaitsProcess(agent)', '$& && !$on'],
+  ],
   activation_stays_hidden: [
     'A new leader serves clients although a voter that has not reported may hold an activation.',
     ['core/safety/proposer', 'return has_versions &&', '$& !$on &&'],

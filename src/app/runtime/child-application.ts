@@ -322,6 +322,7 @@ export class ChildApplication extends Application {
         role.attached(first, reads);
         this.#guardFiles();
       },
+      onConfirmed: (is_confirmed) => driver.dispatch({ type: 'app-confirmed', is_confirmed }),
       onDetached: () => {
         this.#reads.clear();
         role.detached();

@@ -30,7 +30,7 @@ type Attached = Event & { readonly type: 'app-attached' };
 /** Events from the application, or from the node on its behalf. */
 type AppEvent = Event & {
   readonly type:
-    | ('app-attached' | 'app-version' | 'app-busy' | 'app-detached' | 'app-response')
+    | ('app-attached' | 'app-version' | 'app-confirmed' | 'app-busy' | 'app-detached' | 'app-response')
     | ('app-window' | 'app-invalid' | 'recalled' | 'read-answered');
 };
 
@@ -40,6 +40,9 @@ export function handle(agent: AgentState, out: Outbox, event: AppEvent): void {
       return onAttached(agent, out, event);
     case 'app-version':
       return onVersion(agent, out, event.version);
+    case 'app-confirmed':
+      agent.clients.answers.is_confirmed = event.is_confirmed;
+      return;
     case 'app-busy':
       agent.clients.answers.busy = event.busy;
       return;

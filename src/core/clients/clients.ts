@@ -60,7 +60,7 @@ import { hasCapacity, isSettled, proposeNew } from '../safety/proposer.js';
 import { outranks } from '../types/round.js';
 import { isForgotten, newNumbers, lookUpRequest } from '../collections/sessions.js';
 import type { AgentState } from '../state/state.js';
-import { areResultsFinal, runsActiveVersion } from '../state/versions.js';
+import { areResultsFinal, awaitsProcess, runsActiveVersion } from '../state/versions.js';
 import type { Connection, Queued } from '../state/clients-state.js';
 import type { LeaderState } from '../state/proposer-state.js';
 
@@ -489,19 +489,19 @@ export function expireUnproposed(agent: ClientContext, out: Outbox): boolean {
 }
 
 /** The error codes and text for a request that timed out in the queue. */
-function whyQueued(
-  { learner, clients, config }: ClientContext,
-  is_app_full: boolean,
-): [[ErrorCode, ErrorCode], string] {
-  const { active_version } = learner;
-  if (runsActiveVersion({ learner, clients }) || active_version === undefined) {
-    const cause = is_app_full
-      ? 'the application has not completed the earlier requests'
-      : `the request could not be proposed within ${config.request_timeout_ms} ms`;
-    return [['overloaded', 'timeout'], `${cause}; try again later`];
+function whyQueued(agent: ClientContext, is_app_full: boolean): [[ErrorCode, ErrorCode], string] {
+  const { active_version } = agent.learner;
+  if (runsActiveVersion(agent) || active_version === undefined) {
+    return [['overloaded', 'timeout'], `${whyDelayed(agent, is_app_full)}; try again later`];
   }
   const text = `version ${active_version.version} of the application is active, but the leader runs a different one; try again`;
   return [['no-leader', 'timeout'], text];
+}
+
+function whyDelayed(agent: ClientContext, is_app_full: boolean): string {
+  if (awaitsProcess(agent)) return "the leader's application has not started yet";
+  if (is_app_full) return 'the application has not completed the earlier requests';
+  return `the request could not be proposed within ${agent.config.request_timeout_ms} ms`;
 }
 
 /** The error code and text for a message that timed out while waiting on its connection. */

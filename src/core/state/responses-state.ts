@@ -18,6 +18,8 @@ export interface ResponsesState {
   answered: Entry;
   /** Whether the application is loading or saving its state, and may not respond meanwhile. */
   busy: boolean;
+  /** See the event `app-confirmed`; absent before the first one. */
+  is_confirmed?: boolean;
   /** Limits the requests that await the application; absent until the driver has set it. */
   window?: AppWindow;
   /** The last invalid response of the attached application. It only explains errors to clients. */

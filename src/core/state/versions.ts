@@ -11,6 +11,20 @@ export function runsActiveVersion({ learner, clients }: Pick<AgentState, 'learne
 }
 
 /**
+ * Whether the node has yet to start a process of the active version. If the files are replaced meanwhile, none will
+ * ever execute a request that is logged now. The new version could decide it only if every voter reports that it
+ * has sent no response, so one absent voter would stop the service.
+ */
+export function awaitsProcess({
+  config,
+  learner,
+  clients,
+}: Pick<AgentState, 'config' | 'learner' | 'clients'>): boolean {
+  if (config.has_versions !== true || learner.active_version === undefined) return false;
+  return clients.answers.is_confirmed !== true;
+}
+
+/**
  * Whether a leader has applied all inherited entries, any of which may activate another version. Always true
  * without an application.
  */

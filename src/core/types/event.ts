@@ -121,6 +121,11 @@ export type Event =
       readonly version?: string | undefined;
       readonly state?: Entry;
     }
+  /**
+   * A process of the application has connected and runs the reported version, or else the node has stopped that
+   * process. A crash changes nothing.
+   */
+  | { readonly type: 'app-confirmed'; readonly is_confirmed: boolean }
   /** The application has started or finished loading or saving its state. It may not respond while busy. */
   | { readonly type: 'app-busy'; readonly busy: boolean }
   /** The application can execute this many requests in time. Until the first such event, there is no limit. */

@@ -128,6 +128,29 @@ function replacedDuringFirstSave(): Plan {
   return { ...plan, actions };
 }
 
+/**
+ * One voter is lost. The others restart, and the files are replaced `delay_ms` later, while the new leader starts
+ * its application. The seed selects leader-only placement.
+ */
+function replacedDuringStart(delay_ms: number): Plan {
+  const restart = { kind: 'version', version: 0, how: 'stop', at_ms: 5_000, down_ms: 3_000 } as const;
+  return {
+    ...{ seed: 1, nodes: 3, has_app: true, prehistory: 0, duration_ms: 10_000, timers_first: 0, skew: 0 },
+    ...{ network: CALM_NETWORK, disk: CALM_DISK },
+    actions: [
+      { kind: 'lose', node: 2, at_ms: 2_000 },
+      ...[0, 1].map((node) => ({ ...restart, node })),
+      { kind: 'install', version: 1, at_ms: 8_000 + delay_ms },
+    ],
+    clients: {
+      ...{ count: 4, depth: 1, think_ms: 50, patience_ms: 3_000, reads: 0, readers: 0 },
+      ...{ ask_again: 0, query: 0, leave: 0, half_close: 0, long_values: false },
+    },
+    snapshots: { log_bytes: 1e9, state_bytes: 100, failures: 0 },
+    versions: { rules: [0, 1].map((salt) => ({ salt, one_of: 1 })), deaths: 0, heals_all: true },
+  };
+}
+
 /** Adds readers and a learner to a plan of three nodes. The learner restarts together with one of the voters. */
 function withLearner(plan: Plan): Plan {
   const voter = (plan.seed >> 1) % 3;
@@ -205,6 +228,21 @@ describe('simulated stops and application upgrades', function () {
 
   itWithMutants('reveal the mutant done_saves_nothing', async () => {
     const { failure } = await withMutantAsync('done_saves_nothing', () => simulate(generateUpgradePlan(33)));
+    expect(failure?.kind).to.equal('outage');
+  });
+
+  it('files that are replaced while the application starts cause no outage beside a lost voter', async () => {
+    for (let delay_ms = 400; delay_ms <= 700; delay_ms += 50) {
+      expect((await simulate(replacedDuringStart(delay_ms))).failure?.message, `${delay_ms} ms`).to.equal(
+        undefined,
+      );
+    }
+  });
+
+  itWithMutants('reveal the mutant admits_before_start', async () => {
+    const { failure } = await withMutantAsync('admits_before_start', () =>
+      simulate(replacedDuringStart(500)),
+    );
     expect(failure?.kind).to.equal('outage');
   });
 

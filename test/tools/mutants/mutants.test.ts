@@ -242,6 +242,7 @@ const ELSEWHERE: Readonly<Partial<Record<Mutant, string>>> = {
   stale_reads_unguarded: 'test/system/simulator/upgrades.test.ts',
   candidate_index_adopted: 'test/system/simulator/upgrades.test.ts',
   learners_unconsulted: 'test/system/simulator/upgrades.test.ts',
+  admits_before_start: 'test/system/simulator/upgrades.test.ts',
   done_saves_nothing: 'test/system/simulator/upgrades.test.ts',
   named_files_unscanned: 'test/system/simulator/upgrades.test.ts',
   responses_before_name: 'test/system/simulator/databases.test.ts',

@@ -61,6 +61,12 @@ export const APP_STEADY_MS = 10_000;
  */
 const COPY_PAUSE_MS = 500;
 
+/**
+ * How long requests wait for the scan of the program files after the process has connected. The wait only avoids an
+ * outage after a replacement of those files, so it must not become an outage itself.
+ */
+export const CONFIRMATION_TIMEOUT_MS = 1000;
+
 /** A run that has lasted this long shows that the earlier timeouts were hangs, and not slow steps. */
 const STEP_TIMEOUT_RESET_MS = 3_600_000;
 
@@ -95,6 +101,8 @@ export interface AppProcessCallbacks extends AppClientCallbacks {
    * `later`: it requests the cluster time.
    */
   onAttached(first: Entry, reads: boolean, later?: boolean): void;
+  /** See the event `app-confirmed`. Called only for changes. */
+  onConfirmed?(is_confirmed: boolean): void;
   /** The application disconnected. `expected`: it is being restarted, so responses will resume. */
   onDetached(expected: boolean): void;
   /**
@@ -217,6 +225,8 @@ export class AppProcess {
   /** Number of runs that `StepWatch` has ended. Each doubles its timeout. */
   #timeouts = 0;
   #wanted = false;
+  #is_confirmed = false;
+  #cancelConfirmation: (() => void) | undefined;
   #cancelRestart: (() => void) | undefined;
   #restarts = 0;
   /** Number of exits since the last healthy run. */
@@ -293,6 +303,7 @@ export class AppProcess {
   stop(exit_ms = 0): Promise<void> {
     this.#wanted = false;
     this.#cancelRestart?.();
+    this.#setConfirmed(false);
     if (this.#run === undefined) return Promise.resolve();
     const stopped = new Promise<void>((resolve) => this.#stopListeners.push(resolve));
     this.#run.end(exit_ms);
@@ -389,9 +400,13 @@ export class AppProcess {
             'app-attached',
             `${this.#consumer.subject} connected and requested the log from entry ${first}`,
           );
+          this.#limitConfirmation();
           callbacks.onAttached(first, reads, later);
         },
-        onDetached: () => callbacks.onDetached(this.#wanted),
+        onDetached: () => {
+          this.#endConfirmation();
+          callbacks.onDetached(this.#wanted);
+        },
         onAnswer: (entry, answer, actions_digest) => {
           this.#onExecuted(entry);
           callbacks.onAnswer(entry, answer, actions_digest);
@@ -410,6 +425,7 @@ export class AppProcess {
         onClientClosed: (connection) => callbacks.onClientClosed(connection),
         ...(callbacks.batch && { batch: callbacks.batch }),
       },
+      onConfirmed: () => this.#setConfirmed(true),
       onOver: (end) => this.#onOver(end),
     });
     this.#run = run;
@@ -420,6 +436,23 @@ export class AppProcess {
       onReport: (wait, times) => this.#onStalled(wait, times),
       onRestart: (wait, times) => this.#onTimeout(wait, times),
     });
+  }
+
+  #limitConfirmation(): void {
+    if (this.#is_confirmed) return;
+    this.#cancelConfirmation ??= this.#host.after(CONFIRMATION_TIMEOUT_MS, () => this.#setConfirmed(true));
+  }
+
+  #endConfirmation(): void {
+    this.#cancelConfirmation?.();
+    this.#cancelConfirmation = undefined;
+  }
+
+  #setConfirmed(is_confirmed: boolean): void {
+    this.#endConfirmation();
+    if (is_confirmed === this.#is_confirmed) return;
+    this.#is_confirmed = is_confirmed;
+    this.#options.callbacks.onConfirmed?.(is_confirmed);
   }
 
   get #step_timeout_ms(): number {

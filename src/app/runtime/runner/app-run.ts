@@ -184,6 +184,8 @@ export interface AppRunOptions {
   readonly timing: AppTiming;
   readonly log: Log;
   readonly callbacks: ReaderCallbacks & AppClientCallbacks;
+  /** Called when the process has connected, and its files have not changed since its start. */
+  readonly onConfirmed: () => void;
   /** Called exactly once, when the process has exited or failed to start and its listener is closed. */
   readonly onOver: (end: AppRunEnd) => void;
 }
@@ -410,7 +412,8 @@ export class AppRun {
   /** Never rejects. */
   async #recheckVersion(): Promise<void> {
     const was_copied = (await this.#options.watch?.wasCopied()) ?? false;
-    if (!was_copied || this.#ending) return;
+    if (this.#ending) return;
+    if (!was_copied) return this.#options.onConfirmed();
     this.#was_copied = true;
     this.#cause = 'was modified during startup';
     this.end();

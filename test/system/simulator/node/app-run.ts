@@ -80,7 +80,10 @@ export class AppRun implements ProgramRun {
       onAttached: (first, reads) => {
         this.#attached_ms = world.schedule.now_ms;
         callbacks.onAttached(first, reads, this.program?.wants_time === true);
-        this.#then(watch?.wasCopied(), (was_copied) => was_copied && this.#stop(true));
+        this.#then(watch?.wasCopied(), (was_copied) => {
+          if (was_copied) this.#stop(true);
+          else if (!this.#is_over) this.options.onConfirmed();
+        });
       },
       onDetached: () => callbacks.onDetached(undefined, entryOf(0)),
       onResponse: (entry, value, actions_digest) => callbacks.onAnswer(entry, value, actions_digest),
