@@ -407,8 +407,22 @@ function notReady({ id, address, behind }: MemberStatus, inputs: ProblemInputs):
   const is_running = [...inputs.reports.values()].some(({ kept }) => kept !== null && kept.runs_on !== null);
   if (!is_running && (reason_code === 'program-stopped' || reason_code === 'program-failed')) return [];
   const text = `Node ${id} cannot serve requests: ${suggestion?.text ?? reason}.`;
-  const command = suggestion && { command: commandsVia(address, inputs.has_key)(suggestion.command) };
-  return [{ text, advice: notReadyAdvice(report, id === leader), ...command }];
+  const commandLine = commandsVia(address, inputs.has_key);
+  const command = suggestion && { command: commandLine(suggestion.command) };
+  const advice = notReadyAdvice(report, id === leader);
+  if (id !== leader || !mayWorkElsewhere(report, inputs.list)) return [{ text, advice, ...command }];
+  const transfer = `If the application fails only on this node, run "${commandLine('transfer-leader')}".`;
+  return [{ text, advice: `${advice} ${transfer}`, ...command }];
+}
+
+/**
+ * Whether another voter's application may work although this one does not. A leader steps down only once for each
+ * failure (`AppFailures`), so it stays if it is elected again.
+ */
+function mayWorkElsewhere({ reason_code, kept }: SelfReport, { members }: MemberList): boolean {
+  const is_app =
+    reason_code === 'app-starting' || reason_code === 'app-crashing' || reason_code === 'app-hanging';
+  return is_app && kept === null && members.filter(({ role }) => role === 'voter').length > 1;
 }
 
 function notReadyAdvice({ reason_code, kept, suggestion }: SelfReport, is_leader: boolean): string {

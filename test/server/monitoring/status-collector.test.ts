@@ -331,6 +331,16 @@ describe('monitoring: StatusCollector', () => {
     expect(first?.command).to.equal(`paxosd skip 7 --ask ${formatAddress(ADDRESSES[1]!)}`);
   });
 
+  it("advises a transfer of the leadership if the leader's application fails, and not for a follower's", async () => {
+    const failure = { ready: false, reason: 'the application exited', reason_code: 'app-starting' } as const;
+    const adviceFor = async (id: number): Promise<string | undefined> =>
+      (await collectorWith({ [id]: JSON.stringify(reportOf(id, failure)) }).collect()).troubles[0]?.advice;
+    expect(await adviceFor(2)).to.include(`"paxosd transfer-leader --ask ${formatAddress(ADDRESSES[1]!)}"`);
+    expect(await adviceFor(3))
+      .to.match(/^Clients use the other nodes/)
+      .and.not.include('transfer-leader');
+  });
+
   it('reports clocks that differ from the majority', async () => {
     const clocks = [300, 86_400_000, -5_400_000];
     const members = ADDRESSES.map((address, i) => ({
