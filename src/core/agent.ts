@@ -189,11 +189,9 @@ function handle(agent: AgentState, out: Outbox, event: Event): void {
     case 'compacted':
       return compact(agent, event.first);
     case 'client':
-      return onClient(agent, out, event);
     case 'client-ended':
-      return onClientEnded(agent, out, event.connection);
     case 'client-closed':
-      return onClientClosed(agent, event.connection);
+      return onClientEvent(agent, out, event);
     case 'app-attached':
     case 'app-version':
     case 'app-confirmed':
@@ -223,6 +221,21 @@ function handle(agent: AgentState, out: Outbox, event: Event): void {
       return;
     case 'loaded':
       return onLoaded(agent, out, event);
+  }
+}
+
+function onClientEvent(
+  agent: AgentState,
+  out: Outbox,
+  event: Event & { readonly type: 'client' | 'client-ended' | 'client-closed' },
+): void {
+  switch (event.type) {
+    case 'client':
+      return onClient(agent, out, event);
+    case 'client-ended':
+      return onClientEnded(agent, out, event.connection);
+    case 'client-closed':
+      return onClientClosed(agent, event.connection);
   }
 }
 

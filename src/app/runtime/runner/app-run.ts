@@ -413,7 +413,10 @@ export class AppRun {
   async #recheckVersion(): Promise<void> {
     const was_copied = (await this.#options.watch?.wasCopied()) ?? false;
     if (this.#ending) return;
-    if (!was_copied) return this.#options.onConfirmed();
+    if (!was_copied) {
+      this.#options.onConfirmed();
+      return;
+    }
     this.#was_copied = true;
     this.#cause = 'was modified during startup';
     this.end();
