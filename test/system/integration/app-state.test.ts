@@ -47,7 +47,7 @@ describe('integration: the applications of docs/guides/applications.md', functio
       expect(await deposit('ann all')).to.equal('error: usage: NAME AMOUNT');
       // A successor does not know the token in the database, and loads a snapshot.
       for (const node of all.nodes) {
-        await node.until('the first snapshot', ({ snapshots }) => snapshots?.kept.length === 1);
+        await node.until('the first snapshot', ({ snapshots }) => (snapshots?.kept.length ?? 0) > 0);
       }
       await (await all.leader()).kill();
       expect(await deposit('ann 100')).to.equal('ann has 200');
@@ -80,7 +80,7 @@ describe('integration: the applications of docs/guides/applications.md', functio
       await follower.until('an active version', ({ deciding }) => typeof deciding === 'string');
       // Without a snapshot, the successor could not replace the shared database.
       for (const node of all.nodes) {
-        await node.until('the first snapshot', ({ snapshots }) => snapshots?.kept.length === 1);
+        await node.until('the first snapshot', ({ snapshots }) => (snapshots?.kept.length ?? 0) > 0);
       }
       // The leader saves a snapshot as it stops, from which the standby would start.
       await leader.process.end('SIGTERM');

@@ -12,7 +12,7 @@ describe('integration: status over HTTP', function () {
     await all.client().request('{"op":"put","key":"k","value":"v"}');
     const chosen = await all.settled(all.nodes, 1);
     // A leader is not ready while it saves, and the first snapshot follows the first request.
-    await leader.until('the first snapshot', ({ snapshots }) => snapshots?.kept.length === 1);
+    await leader.until('the first snapshot', ({ snapshots }) => (snapshots?.kept.length ?? 0) > 0);
     const { status, body } = await leader.get('/readyz');
     // With a cluster key, `/readyz` reports only readiness.
     const details = testToken() === undefined ? { leader: leader.name } : {};

@@ -183,7 +183,7 @@ describe('procedures with an application that has its own database', function ()
     await site.open();
     await site.deposit();
     for (const node of site.members) {
-      await node.until('the first snapshot', ({ snapshots }) => snapshots?.kept.length === 1);
+      await node.until('the first snapshot', ({ snapshots }) => (snapshots?.kept.length ?? 0) > 0);
     }
     await procedure(site);
     await site.deposit();

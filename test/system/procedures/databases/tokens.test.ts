@@ -55,7 +55,7 @@ describe('an application whose commits the node chooses', function () {
     await site.open();
     await expectAgreement(site);
     for (const node of site.members) {
-      await node.until('the first snapshot', ({ snapshots }) => snapshots?.kept.length === 1);
+      await node.until('the first snapshot', ({ snapshots }) => (snapshots?.kept.length ?? 0) > 0);
     }
     return site;
   }
