@@ -412,12 +412,14 @@ function notReady({ id, address, behind }: MemberStatus, inputs: ProblemInputs):
   const advice = notReadyAdvice(report, id === leader);
   if (id !== leader || !mayWorkElsewhere(report, inputs.list)) return [{ text, advice, ...command }];
   const transfer = `If the application fails only on this node, run "${commandLine('transfer-leader')}".`;
-  return [{ text, advice: `${advice} ${transfer}`, ...command }];
+  // The suggested command discards a request, so the harmless remedy comes first.
+  const remedies = suggestion ? [transfer, advice] : [advice, transfer];
+  return [{ text, advice: remedies.join(' '), ...command }];
 }
 
 /**
  * Whether another voter's application may work although this one does not. A leader steps down only once for each
- * failure (`AppFailures`), so it stays if it is elected again.
+ * failure (`AppFailures`), so with leader-only placement it stays if it is elected again.
  */
 function mayWorkElsewhere({ reason_code, kept }: SelfReport, { members }: MemberList): boolean {
   const is_app =

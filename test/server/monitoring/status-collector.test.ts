@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { suggesting } from '../../../src/cluster/conditions/condition.js';
 import { newAgent } from '../../../src/core/agent.js';
 import { formatAddress } from '../../../src/core/types/address.js';
 import { agentIndex } from '../../../src/core/types/ids.js';
@@ -339,6 +340,13 @@ describe('monitoring: StatusCollector', () => {
     expect(await adviceFor(3))
       .to.match(/^Clients use the other nodes/)
       .and.not.include('transfer-leader');
+  });
+
+  it('advises that transfer before the skip of an entry', async () => {
+    const { text: reason, suggestion } = suggesting('the application crashes at entry 7. Fix it', 'skip 7');
+    const report = reportOf(2, { ready: false, reason, reason_code: 'app-crashing', suggestion });
+    const [first] = (await collectorWith({ 2: JSON.stringify(report) }).collect()).troubles;
+    expect(first?.advice).to.match(/transfer-leader.* Alternatively, the command below discards/);
   });
 
   it('reports clocks that differ from the majority', async () => {
