@@ -1,6 +1,6 @@
 /** Upgrades paxosd and the application as the manual says, while other faults occur. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { eventually, PAXOSD, PROJECT, type Program } from '../../../support/process.js';
+import { eventually, PAXOSD, PROJECT, type End, type Program } from '../../../support/process.js';
 import type { TestNode } from '../../../support/cluster.js';
 import { must } from '../../../support/violation.js';
 import type { Report } from '../report.js';
@@ -62,6 +62,15 @@ export class Operator {
     this.#rollout = undefined;
   }
 
+  /** Stops all nodes at once in an orderly way, which commits their databases. */
+  async stopAll(): Promise<void> {
+    const stop = async (node: TestNode): Promise<void> => {
+      const { code } = await this.#stop(node);
+      must(code === 0, `the stop of ${node.name} has failed with the exit code ${code}`);
+    };
+    await Promise.all(this.world.nodes.map(stop));
+  }
+
   untilHealthy(): Promise<void> {
     return this.#untilReady(this.world.nodes);
   }
@@ -110,11 +119,15 @@ export class Operator {
     return this.world.nodes.toSorted((a, b) => Number(a === leader) - Number(b === leader));
   }
 
+  async #stop(node: TestNode): Promise<End> {
+    this.world.expectExit(node);
+    node.process.signal('SIGTERM');
+    return node.process.over(`the exit of ${node.name}`, STOP_TIMEOUT_MS);
+  }
+
   async #restart(node: TestNode, release: number): Promise<void> {
     const restart = async (): Promise<void> => {
-      this.world.expectExit(node);
-      node.process.signal('SIGTERM');
-      await node.process.over(`the exit of ${node.name}`, STOP_TIMEOUT_MS);
+      await this.#stop(node);
       this.install(node, release);
       await node.start();
     };

@@ -203,8 +203,7 @@ class VersionedStore implements Workload {
     const { cluster } = this;
     const digest = await read(this.#clients[0]!, 'digest');
     await pause(MAX_BACKUP_LAG_MS);
-    // An orderly stop commits the databases.
-    await Promise.all(cluster.nodes.map((node) => node.process.end('SIGTERM')));
+    await this.#operator.stopAll();
     for (const [i, { name }] of cluster.nodes.entries()) {
       const stored = new FileDatabase(databaseOf(this.report, i), {});
       must(stored.digest === digest, `the database of ${name} differs from the state that clients have read`);
