@@ -50,7 +50,7 @@ spec:
     metadata:
       labels: { app: paxosd }
     spec:
-      terminationGracePeriodSeconds: 65
+      terminationGracePeriodSeconds: 125
       securityContext:
         runAsNonRoot: true
         runAsUser: 1000

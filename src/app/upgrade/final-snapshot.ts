@@ -2,14 +2,14 @@ import type { Log } from '../../common/logging.js';
 import type { After } from '../../common/platform.js';
 
 /**
- * The total time for the snapshots of a stopping node. The supplied units and manifests allow at least 60 s
- * for a stop, of which outbound calls may take 20 s.
+ * The total time for the snapshots of a stopping node. The units and manifests of all releases allow at least
+ * 60 s for a stop, of which outbound calls may take 20 s.
  */
 export const FINAL_SNAPSHOT_MS = 30_000;
 
 /**
  * How long a stop may exceed that limit while its snapshot is in transit. It then still fits into the 120 s of
- * the supplied unit. A supervisor that kills it earlier only interrupts the transfer.
+ * the supplied units. A supervisor that kills it earlier only interrupts the transfer.
  */
 export const MAX_OVERTIME_MS = 60_000;
 
