@@ -436,7 +436,7 @@ function notReadyAdvice({ reason_code, kept, suggestion }: SelfReport, is_leader
     );
   }
   if (suggestion?.command.startsWith('skip ') === true) {
-    return 'Alternatively, the command below discards that request permanently. Its client receives an error.';
+    return 'As a last resort, the command below discards that request permanently. Its client receives an error.';
   }
   if (reason_code === 'connection-limit') {
     const flags = kept

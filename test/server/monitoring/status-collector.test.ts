@@ -328,7 +328,7 @@ describe('monitoring: StatusCollector', () => {
     const reason = 'the application crashes at entry 7. Fix it or roll it back, or type: paxosd skip 7';
     const crashing = collectorWith({ 2: JSON.stringify(reportOf(2, { ready: false, reason })) });
     const [first] = (await crashing.collect()).troubles;
-    expect(first?.advice).to.match(/^Alternatively, the command below discards that request/);
+    expect(first?.advice).to.match(/^As a last resort, the command below discards that request/);
     expect(first?.command).to.equal(`paxosd skip 7 --ask ${formatAddress(ADDRESSES[1]!)}`);
   });
 
@@ -346,7 +346,7 @@ describe('monitoring: StatusCollector', () => {
     const { text: reason, suggestion } = suggesting('the application crashes at entry 7. Fix it', 'skip 7');
     const report = reportOf(2, { ready: false, reason, reason_code: 'app-crashing', suggestion });
     const [first] = (await collectorWith({ 2: JSON.stringify(report) }).collect()).troubles;
-    expect(first?.advice).to.match(/transfer-leader.* Alternatively, the command below discards/);
+    expect(first?.advice).to.match(/transfer-leader.* As a last resort, the command below discards/);
   });
 
   it('reports clocks that differ from the majority', async () => {
