@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { testToken } from '../../support/keyed.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../../support/cluster-hooks.js';
+import { eventually } from '../../support/process.js';
 
 describe('integration: status over HTTP', function () {
   this.timeout(TEST_TIMEOUT_MS);
@@ -11,18 +12,21 @@ describe('integration: status over HTTP', function () {
     const { leader, followers } = await all.roles();
     await all.client().request('{"op":"put","key":"k","value":"v"}');
     const chosen = await all.settled(all.nodes, 1);
-    // A leader is not ready while it saves, and the first snapshot follows the first request.
+    // A leader is not ready while it saves, and one or two snapshots follow the first request.
     await leader.until('the first snapshot', ({ snapshots }) => (snapshots?.kept.length ?? 0) > 0);
-    const { status, body } = await leader.get('/readyz');
+    const body = await eventually('status 200 from /readyz', async () => {
+      const response = await leader.get('/readyz');
+      return response.status === 200 ? response.body : undefined;
+    });
     // With a cluster key, `/readyz` reports only readiness.
     const details = testToken() === undefined ? { leader: leader.name } : {};
-    expect(status).to.equal(200);
     expect(body).to.include({ ready: true, ...details });
 
     // The entry with the application version follows the first request.
     const at_leader = await leader.until(
       'an application that has caught up',
-      ({ app, entries: { accepted, applied } }) => app.state === 'connected' && accepted === applied,
+      ({ app, ready, entries: { accepted, applied } }) =>
+        ready && app.state === 'connected' && accepted === applied,
     );
     expect(at_leader).to.deep.include({
       address: leader.name,
