@@ -12,11 +12,18 @@ import { splitWords } from '../../src/process/shell-words.js';
 
 const BEFORE: Fingerprint = { files: new Map([['/etc/a.yaml', '1']]), release: '1.0.0', invocation: 'a' };
 
+type Member = MachineState['members'][number];
+
+function member(host: string, fields: Partial<Member> = {}): Member {
+  return { address: `${host}:7001`, role: 'voter', presence: 'here', ...fields };
+}
+
 const READY: MachineState = {
   fingerprint: BEFORE,
   node: 'ready',
   is_enabled: true,
   is_serving: true,
+  members: [member('a')],
   original: undefined,
   stopped_dependents: [],
 };
@@ -45,6 +52,38 @@ describe('the report of a command that ends early', () => {
     expect(report(down, machine(undefined)))
       .to.include('is unknown')
       .and.not.include('DOWN');
+  });
+
+  describe('with a node that has not yet detected that other voters have stopped', () => {
+    const stopped = (host: string): MachineOutcome => ({
+      ...machine({ node: 'stopped', is_serving: false, members: [] }, true),
+      host,
+    });
+    const listing = (...others: Member[]): MachineOutcome => machine({ members: [member('a'), ...others] });
+
+    it('reports an outage if no quorum remains', () => {
+      const lost = member('c', { presence: 'silent' });
+      const learner = member('c', { role: 'learner' });
+      for (const outcomes of [
+        [listing(member('b'), member('c')), stopped('b'), stopped('c')],
+        [listing(member('b'), lost), stopped('b')],
+        [listing(member('b'), learner), stopped('b')],
+      ]) {
+        expect(report(...outcomes)).to.match(/^THE SERVICE IS DOWN/);
+      }
+    });
+
+    it('reports that the service is up if a quorum remains', () => {
+      const demoted = member('b', { role: 'joining' });
+      for (const node of [listing(member('b'), member('c')), listing(demoted)]) {
+        expect(report(node, stopped('b'))).to.include('The service is up.');
+      }
+    });
+  });
+
+  it('reports that the service is up if the original one runs', () => {
+    const original = machine({ node: 'absent', is_serving: false, members: [], original: 'shop.service' });
+    expect(report(original)).to.include('The service is up.');
   });
 
   it('says whether a machine that it cannot observe may have changed', () => {

@@ -7,12 +7,14 @@
  * observed does it say whether any was sent.
  */
 import { dirname } from 'node:path';
+import type { MemberStatus } from '../../../cluster/members/member-list.js';
+import { quorumSize } from '../../../core/types/quorum.js';
 import { pathsFor } from '../../derive/files.js';
 import { paragraph } from '../../terminal/columns.js';
 import { commandLine } from '../../terminal/shell.js';
 import { dependentStates, runningDependents } from './dependents.js';
 import type { MachineShell } from './shell.js';
-import { readConfig, readReport, readUnit, type NodeReport } from './remote-node.js';
+import { hostOf, readConfig, readMembers, readReport, readUnit, type NodeReport } from './remote-node.js';
 import { REAL_RUNTIME, waitWhile } from './waiting.js';
 
 /** A failover or the start of a node must not be reported as an outage. */
@@ -52,8 +54,10 @@ export interface MachineState {
   readonly fingerprint: Fingerprint;
   readonly node: 'absent' | 'stopped' | 'unready' | 'ready';
   readonly is_enabled: boolean;
-  /** Its node reports that clients are served, or it runs the original service. */
+  /** Its node reports that clients are served. */
   readonly is_serving: boolean;
+  /** The members as its node lists them; empty unless `is_serving`. */
+  readonly members: readonly Pick<MemberStatus, 'address' | 'role' | 'presence'>[];
   /** The original service, if it runs here. */
   readonly original: string | undefined;
   readonly stopped_dependents: readonly string[];
@@ -107,7 +111,8 @@ export async function observeOutcome(
     const may_recover = outcomes.some(({ now }) => now?.node === 'unready' || now?.node === 'ready');
     return may_recover && !isUp(outcomes) ? 'The service is down.' : undefined;
   };
-  await waitWhile(whyUnsettled, SETTLING_MS, REAL_RUNTIME);
+  // The first round waits for the step in progress, which must not use up the time to settle.
+  if ((await whyUnsettled()) !== undefined) await waitWhile(whyUnsettled, SETTLING_MS, REAL_RUNTIME);
   return outcomes;
 }
 
@@ -122,7 +127,7 @@ async function readState(
   const has_original =
     original !== undefined && (await readUnit(shell, original))['ActiveState'] === 'active';
   // A witness is ready without knowing of the program, and a proxy can be while it holds requests.
-  const is_served =
+  const is_serving =
     report.is_ready &&
     report.status?.kept?.runs_on !== null &&
     !(await readConfig(name, shell)).values.has('witness');
@@ -130,7 +135,8 @@ async function readState(
     fingerprint,
     node: nodeStateOf(report, fingerprint.files.has(pathsFor(name).config)),
     is_enabled: report.unit['UnitFileState'] === 'enabled',
-    is_serving: is_served || has_original,
+    is_serving,
+    members: is_serving ? (await readMembers(name, shell)).members : [],
     original: has_original ? original : undefined,
     stopped_dependents: (await dependentStates(shell, baseline.dependents)).stopped,
   };
@@ -144,7 +150,22 @@ function nodeStateOf({ unit, is_ready }: NodeReport, has_config: boolean): Machi
 }
 
 function isUp(outcomes: readonly MachineOutcome[]): boolean {
-  return outcomes.some(({ now }) => now?.is_serving);
+  const stopped_hosts = outcomes
+    .filter(({ now }) => now?.node === 'stopped' || now?.node === 'absent')
+    .map(({ host }) => host);
+  return outcomes.some(
+    ({ now }) => now && (now.original !== undefined || (now.is_serving && hasQuorum(now, stopped_hosts))),
+  );
+}
+
+/**
+ * Whether a majority of the voters is reachable and was not observed as stopped. A node stays ready until it
+ * detects the loss of its quorum, which may be after the report.
+ */
+function hasQuorum({ members }: MachineState, stopped_hosts: readonly string[]): boolean {
+  const voters = members.filter(({ role }) => role === 'voter');
+  const running = voters.filter((one) => one.presence === 'here' && !stopped_hosts.includes(hostOf(one)));
+  return running.length >= quorumSize(voters.length);
 }
 
 /** Returns the whole message of a command that has ended with the error `cause`. Pure. */

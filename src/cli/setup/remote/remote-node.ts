@@ -38,6 +38,10 @@ export interface NodeReport {
   readonly status: AgentStatus | undefined;
 }
 
+export function hostOf({ address }: Pick<MemberStatus, 'address'>): string {
+  return parseAddress(address, 'a member').address;
+}
+
 export async function valuesIn(text: string, path: string): Promise<Values> {
   const settings = await settingsIn(Buffer.from(text), path);
   return new Map(settings.map(({ name, values }) => [name, values.map((value) => value.text)]));

@@ -21,8 +21,8 @@ import { REPEAT } from './outcome.js';
 import { confirmPlan, type RunOptions } from './rolling-restart.js';
 import { editedConfig } from './settings.js';
 import { errorIn } from './shell.js';
-import { readMembers, type RemoteNode, type Values } from './remote-node.js';
-import { hostOf, joinOf, refuseIfAny, survey } from './survey.js';
+import { hostOf, readMembers, type RemoteNode, type Values } from './remote-node.js';
+import { joinOf, refuseIfAny, survey } from './survey.js';
 import { waitWhile } from './waiting.js';
 
 export interface Replacement {

@@ -1,11 +1,10 @@
 /** Finds the machines of a cluster, locks them, and checks that a command can change them. */
-import type { MemberList, MemberStatus } from '../../../cluster/members/member-list.js';
-import { parseAddress } from '../../../index.js';
+import type { MemberList } from '../../../cluster/members/member-list.js';
 import { pathsFor } from '../../derive/files.js';
 import { paragraph } from '../../terminal/columns.js';
 import { CommandFailure } from '../../terminal/failure.js';
 import type { Machines } from './machines.js';
-import { readConfig, readMembers, readReport, type RemoteNode, type Values } from './remote-node.js';
+import { hostOf, readConfig, readMembers, readReport, type RemoteNode, type Values } from './remote-node.js';
 import { errorIn, type MachineShell } from './shell.js';
 
 /** Upgrades from earlier releases have additional steps. */
@@ -14,10 +13,6 @@ const OLDEST_RELEASE = '0.8.0';
 export interface Survey {
   readonly list: MemberList;
   readonly nodes: readonly RemoteNode[];
-}
-
-export function hostOf({ address }: Pick<MemberStatus, 'address'>): string {
-  return parseAddress(address, 'a member').address;
 }
 
 /** Returns the addresses of `join`, each of whose values may be a list with commas. */
