@@ -180,6 +180,9 @@ const CHANGING_FILES: Readonly<Record<string, string>> = {
     Environment=HOST=%H MACHINE=%m BOOT=%b UNIT=%n`,
 };
 
+/** No inspection can tell that the second machine will generate these files, which it lacks. */
+const REPORTED_AS_MISSING = ['/etc/probe-generated', '/run/probe.env'];
+
 describeSystems('a program on a second machine', () => {
   const site = useSite();
   let first: System;
@@ -213,8 +216,9 @@ describeSystems('a program on a second machine', () => {
       const before = await install(settings);
       expect(before.variables).to.include({ SPACED: 'two words' });
       const output = await setUp();
-      // No inspection can tell that the second machine will generate the file in /etc that it lacks.
-      expect(output.includes('WARNING:')).to.equal(settings.includes('probe-generated'));
+      const missing = REPORTED_AS_MISSING.find((path) => settings.includes(path));
+      if (missing === undefined) expect(output).not.to.include('WARNING:');
+      else expect(output.replaceAll(/\s+/g, ' ')).to.include('WARNING:').and.include(`${missing} is missing`);
       for (const where of ['after the switchover', 'after the reboot']) {
         await first.until('paxosd move-program 2');
         await second.until('curl --fail 127.0.0.1:8001/primary');
