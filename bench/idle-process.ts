@@ -89,7 +89,7 @@ async function start(places: readonly Place[]): Promise<Roles & { readonly front
     return cluster.roles();
   }
   const flags = ['--front-mode', 'http'];
-  const cluster = await KeptCluster.start({ freshCluster }, { script, kept: 'directory', flags });
+  const cluster = await KeptCluster.start({ freshCluster }, { script, flags });
   const { primary } = await cluster.placement();
   return { ...(await cluster.roles()), front: primary.front };
 }

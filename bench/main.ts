@@ -1,10 +1,7 @@
 /** `npm run bench`: benchmarks a local cluster of real nodes, and writes results.md. */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { existsSync, readFileSync, realpathSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
-import { bundledRuntime } from '../test/runner/bundled-runtime.js';
 import { paxosdIn, PROJECT } from './paths.js';
 import { isPeerName, PEER_NAMES, type PeerName } from './peer/peers.js';
 import { startProgress } from './progress.js';
@@ -76,7 +73,7 @@ const program = new Command('bench')
   .option('--full', 'more and longer rounds, 50 failovers')
   .option('--rounds <number>', 'rounds per measurement, overriding --quick and --full', roundsOf)
   .option('--gb <sizes>', 'sizes for large-directory, separated by commas', sizesOf)
-  .option('--mb <sizes>', 'sizes for programs and large-state, separated by commas', sizesOf)
+  .option('--mb <sizes>', 'sizes for programs, large-state and audits, separated by commas', sizesOf)
   .option('--program <names>', 'lived-in programs to measure, separated by commas', programsOf)
   .option('--against <dir>', 'another built checkout to compare with', scriptOf)
   .option(
@@ -108,26 +105,7 @@ for (const [signal, number] of [
   process.once(signal, () => process.exit(SIGNALLED + number));
 }
 
-/** Nodes run on the benchmark's own runtime, which by default is the one that the packages bundle. */
-function wantedRuntime(): string {
-  const named = process.env['BENCH_NODE'];
-  if (named !== undefined) return realpathSync(named);
-  const runtime = bundledRuntime();
-  if ('node' in runtime) return realpathSync(runtime.node);
-  process.stderr.write(`bench: using this machine's Node.js; the bundled runtime needs ${runtime.missing}\n`);
-  return process.execPath;
-}
-
 const flags = program.parse().opts<Flags>();
-
-const node = wantedRuntime();
-if (node !== process.execPath) {
-  const env = { ...process.env, BENCH_NODE: node };
-  const child = spawn(node, process.argv.slice(1), { stdio: 'inherit', env });
-  process.once('exit', () => child.kill());
-  const [code] = (await once(child, 'exit')) as [number | null];
-  process.exit(code ?? 1);
-}
 
 const scale = flags.quick ? QUICK : flags.full ? FULL : USUAL;
 const directory = { ...scale.directory, large_gb: flags.gb ?? scale.directory.large_gb };

@@ -67,7 +67,7 @@ export class BenchNode {
   async init(): Promise<void> {
     const { peers, script = PAXOSD } = this.#options;
     const list = peers.map(({ address, port }) => `${address}:${port}`).join(',');
-    const words = ['init', '--listen', this.name, '--data-dir', this.directory];
+    const words = ['init', '--listen', this.name, '--data-dir', this.directory, '--insecure'];
     const command = this.#command([script, ...words, ...(list === '' ? [] : ['--peers', list])]);
     const child = spawn(...command, { stdio: ['ignore', 'ignore', 'inherit'] });
     endWithBench(child);
@@ -79,7 +79,7 @@ export class BenchNode {
   start(): Promise<void> {
     const { http, key, flags, node_flags, env, script = PAXOSD } = this.#options;
     const words = ['start', '--data-dir', this.directory, '--http', `${http.address}:${http.port}`];
-    if (key !== undefined) words.push('--key', key.path);
+    words.push(...(key === undefined ? ['--insecure'] : ['--key', key.path]));
     const format = ['--log-format', 'json'];
     const command = this.#command([...node_flags, script, ...words, ...format, ...flags, ...MORE_FLAGS]);
     const child = spawn(...command, {

@@ -51,6 +51,13 @@ export function descendantsCpu_us(root: number): number {
   return running.reduce((sum, pid) => sum + cpu_us(pid, true), cpuTimes(root).reaped_us);
 }
 
+/** The bytes that these processes and their present and past descendants have caused to be written to disks. */
+export function treeWritten_bytes(roots: readonly number[]): number {
+  const written_bytes = (pid: number): number =>
+    Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, 'latin1'))?.[1]);
+  return descendants(roots).reduce((sum, pid) => sum + written_bytes(pid), 0);
+}
+
 /** The average activity of some processes over a period. */
 export interface Activity {
   readonly cpu_percent: number;

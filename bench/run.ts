@@ -15,6 +15,7 @@ import { failover } from './measures/failover.js';
 import { firstWrite } from './measures/first-write.js';
 import { freedSpace, leaderMemory, pausedDownloads } from './measures/footprint.js';
 import { IDLE_MEASURES } from './measures/idle.js';
+import { audits } from './measures/audits.js';
 import { backupMemory } from './measures/backup-memory.js';
 import { backup } from './measures/backup.js';
 import { keptDirectory } from './measures/kept-directory.js';
@@ -64,6 +65,7 @@ const MEASURES: readonly Measure[] = [
   bulk,
   largeDirectory,
   largeState,
+  audits,
   core,
 ];
 

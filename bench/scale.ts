@@ -26,7 +26,7 @@ export interface Scale {
   readonly transaction_mb: number;
   /** Durations of each idle period, of the wait for freed space, and of the writes with a backup. */
   readonly footprint: { readonly idle_ms: number; readonly reclaim_ms: number; readonly backup_ms: number };
-  /** Sizes of the application's database in the `large-state` measurement. */
+  /** Sizes of the application's database in the `large-state` and `audits` measurements. */
   readonly state_mb: readonly number[];
   /** The lived-in programs, and the sizes of their data. */
   readonly programs: { readonly names: readonly string[]; readonly mb: readonly number[] };

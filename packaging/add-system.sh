@@ -43,7 +43,7 @@ copy() {
 check_libraries() {
   local name
   for name in $(LC_ALL=C readelf --dynamic "$@" | sed -n 's/.*(NEEDED).*\[\(lib.*\)\]/\1/p' | sort --unique); do
-    [ -e "$system/lib/$name" ] || [ -e "$system/../runtime/lib/$name" ] || fail "$name is not bundled. Build on Debian 12."
+    [ -e "$system/lib/$name" ] || fail "$name is not bundled. Build on Debian 12."
   done
 }
 
@@ -73,7 +73,7 @@ for package in "$work"/*.deb; do dpkg-deb --extract "$package" "$work/files"; do
 # The name of the loader becomes the name of the processes.
 copy '*-linux-gnu/ld-linux-*' lib/paxosd
 for name in "${LIBRARIES[@]}"; do
-  [ -e "$system/../runtime/lib/$name" ] || copy "*-linux-gnu/$name" "lib/$name"
+  copy "*-linux-gnu/$name" "lib/$name"
 done
 copy '*/bin/script' lib/script
 copy '*/bin/tini-static' bin/tini

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # npm run package -- [ARCHIVE...]
 #
-# Builds a .deb and a .tar.gz in build/ for each architecture that has a runtime. An ARCHIVE is an official Node.js
-# release, such as node-v26.10.0-linux-arm64.tar.xz, which must match its checksum. Without one, an architecture gets
-# the conda-forge packages that packaging/runtime-ARCH.txt pins.
+# Builds a .deb and a .tar.gz in build/ for each ARCHIVE, which is an official Node.js release, such as
+# node-v26.15.0-linux-arm64.tar.xz, with its SHASUMS256.txt beside it. Without one, the script downloads the latest
+# release for x64 from NODEJS_ORG_MIRROR.
 set -euo pipefail
 shopt -s nullglob
 umask 022
@@ -11,15 +11,13 @@ caller=${INIT_CWD:-$PWD}
 cd "$(dirname "$0")/.."
 
 readonly NODE_MAJOR=26
-# Earlier releases of paxosd were packaged with this line, whose archives remain usable.
-readonly PREVIOUS_NODE_MAJOR=24
-# The first release of each line with the security fixes that SECURITY.md names.
-declare -rA FIXED_NODE=([26]=26.15.0 [24]=24.24.0)
-readonly CHECKSUMS=packaging/node-archives.txt
+# The first release with the security fixes that SECURITY.md names.
+readonly FIXED_NODE=26.15.0
+readonly RELEASES_URL=${NODEJS_ORG_MIRROR:-https://nodejs.org/dist}
 readonly OUTPUT=${PACKAGE_DIR:-build}
 # Debian policy requires an email address. The project has none, so the builder of a package supplies it.
 readonly MAINTAINER=${DEBFULLNAME:-paxosd contributors}
-declare -rA DEBIAN_ARCH=([x64]=amd64 [arm64]=arm64) CONDA_PLATFORM=([x64]=linux-64 [arm64]=linux-aarch64)
+declare -rA DEBIAN_ARCH=([x64]=amd64 [arm64]=arm64)
 
 fail() {
   echo "cannot build the packages: $*" >&2
@@ -41,26 +39,23 @@ listed_checksum() {
   [ ! -f "$1" ] || awk -v name="$2" '$2 == name { print $1; exit }' "$1"
 }
 
-# Compares an archive with its pinned checksum or, for another release, with the SHASUMS256.txt beside it.
+# Compares an archive with the SHASUMS256.txt beside it.
 verify_archive() {
-  local name=${1##*/} list=$CHECKSUMS expected actual
+  local name=${1##*/} list=${1%/*}/SHASUMS256.txt expected actual
   [ -f "$1" ] || fail "$1 does not exist."
-  [ -n "$(listed_checksum "$list" "$name")" ] || list=${1%/*}/SHASUMS256.txt
   expected=$(listed_checksum "$list" "$name")
-  [ -n "$expected" ] || fail "$name has no checksum in $CHECKSUMS or $list." \
+  [ -n "$expected" ] || fail "$name has no checksum in $list." \
     "Keep the archive's original name, and put the SHASUMS256.txt of its release beside it, after verifying that file's signature."
   actual=$(sha256sum <"$1")
   [ "${actual%% *}" = "$expected" ] || fail "$name does not match its checksum in $list. Download it again."
 }
 
-# warn_if_unfixed ARCH PREFIX: warns if the Node.js that is installed in PREFIX has known vulnerabilities.
-warn_if_unfixed() {
-  local release fixed
+# require_fixed ARCH PREFIX: fails if the Node.js that is installed in PREFIX has known vulnerabilities.
+require_fixed() {
+  local release
   release=$(sed -nE 's/^#define NODE_(MAJOR|MINOR|PATCH)_VERSION //p' "$2/include/node/node_version.h" | paste -sd .)
-  fixed=${FIXED_NODE[${release%%.*}]}
-  printf '%s\n' "$fixed" "$release" | sort --version-sort --check=quiet ||
-    echo "warning: the $1 packages bundle Node.js $release, which lacks the security fixes of $fixed." \
-      "Pass an official archive of the latest release; see SECURITY.md." >&2
+  printf '%s\n' "$FIXED_NODE" "$release" | sort --version-sort --check=quiet ||
+    fail "Node.js $release for $1 lacks the security fixes of $FIXED_NODE. Pass an official archive of the latest release."
 }
 
 # Unpacks an official archive as the runtime of its architecture.
@@ -79,43 +74,27 @@ unpack_runtime() {
     *) fail "$1 is not for Linux with glibc on x64 or arm64. $remedy" ;;
   esac
   major=$(sed -n 's/^#define NODE_MAJOR_VERSION //p' "$unpacked/include/node/node_version.h")
-  [ "$major" = "$NODE_MAJOR" ] || [ "$major" = "$PREVIOUS_NODE_MAJOR" ] || fail "$1 contains Node.js $major. $remedy"
+  [ "$major" = "$NODE_MAJOR" ] || fail "$1 contains Node.js $major. $remedy"
   [ ! -e "$work/$arch" ] || fail "$1 is the second archive for $arch. Pass one for each architecture."
-  warn_if_unfixed "$arch" "$unpacked"
+  require_fixed "$arch" "$unpacked"
   install -D "$unpacked/bin/node" "$work/$arch/runtime/bin/node"
   licenses=$work/$arch/licenses add_license "Node.js, from ${archive##*/}" "$unpacked/LICENSE"
 }
 
-# copy_libraries BINARY FROM TO: copies the libraries in FROM that BINARY loads, directly or indirectly.
-copy_libraries() {
-  local name
-  for name in $(LC_ALL=C readelf --dynamic "$1" | sed -n 's/.*(NEEDED).*\[\(.*\)\]/\1/p'); do
-    if [ -e "$2/$name" ] && [ ! -e "$3/$name" ]; then
-      install -D --mode=644 "$2/$name" "$3/$name"
-      copy_libraries "$2/$name" "$2" "$3"
-    fi
-  done
+download() {
+  curl --fail --silent --show-error --location --create-dirs --output "$work/download/${1##*/}" "$RELEASES_URL/$1" ||
+    fail "cannot download $RELEASES_URL/$1. Retry, or pass an official Node.js archive."
 }
 
-# Installs the pinned packages as the runtime of an architecture. micromamba verifies their checksums.
-install_runtime() {
-  local arch=$1 prefix=$work/conda-$1 title directory
-  require micromamba "Install it, or pass an official Node.js archive for $arch."
-  # OpenSSL reads its configuration below the prefix, which therefore must not be a temporary directory.
-  micromamba create --quiet --yes --no-deps --override-channels --channel conda-forge --platform "${CONDA_PLATFORM[$arch]}" \
-    --prefix "$prefix" --relocate-prefix /usr/lib/paxosd/runtime --file "packaging/runtime-$arch.txt" ||
-    fail "micromamba could not install packaging/runtime-$arch.txt. Retry, or pass an official Node.js archive for $arch."
-  warn_if_unfixed "$arch" "$prefix"
-  install -D "$prefix/bin/node" "$work/$arch/runtime/bin/node"
-  copy_libraries "$prefix/bin/node" "$prefix/lib" "$work/$arch/runtime/lib"
-  local licenses=$work/$arch/licenses record
-  for record in "$prefix"/conda-meta/*.json; do
-    title=$(node -p 'const p = require(process.argv[1]); p.name + " " + p.version + ", from conda-forge: " + p.license' "$record")
-    directory=$(node -p 'require(process.argv[1]).extracted_package_dir' "$record")
-    add_license "$title" "$directory"/info/licenses/* "$directory"/share/licenses/*/*
-  done
-  # The packages of GCC's libraries contain only the exception to this licence.
-  add_license GPL-3.0 /usr/share/common-licenses/GPL-3
+# Unpacks the latest official release for x64 as the runtime.
+download_runtime() {
+  local name
+  require curl 'Install it, or pass an official Node.js archive.'
+  download "latest-v$NODE_MAJOR.x/SHASUMS256.txt"
+  name=$(awk '$2 ~ /^node-v[0-9.]+-linux-x64\.tar\.xz$/ { print $2; exit }' "$work/download/SHASUMS256.txt")
+  [ -n "$name" ] || fail "the latest release in $RELEASES_URL has no archive for x64. Pass an official Node.js archive."
+  download "latest-v$NODE_MAJOR.x/$name"
+  unpack_runtime "$work/download/$name"
 }
 
 # Makes a script run with the bundled runtime, wherever the package is unpacked. The second line is a command for the
@@ -167,11 +146,6 @@ debian_changelog() {
     "$version" "$MAINTAINER" "${DEBEMAIL:-}" "$(date --rfc-email --utc --reference=CHANGELOG.md)"
 }
 
-# The official builds of Node.js 26 load libatomic, and those of conda-forge do not.
-runtime_dependencies() {
-  if [[ $(LC_ALL=C readelf --dynamic "$1/lib/paxosd/runtime/bin/node") == *libatomic.so* ]]; then echo ', libatomic1'; fi
-}
-
 build() {
   local arch=$1 name=paxosd-$version-linux-$1 deb=$work/$1/deb
   lay_out "$arch" "$work/$name"
@@ -184,8 +158,8 @@ build() {
 
   mv "$deb"/usr/share/zsh/{site-functions,vendor-completions}
   debian_changelog | gzip --best --no-name >"$deb/usr/share/doc/paxosd/changelog.gz"
-  sed "s/@VERSION@/$version/; s/@ARCH@/${DEBIAN_ARCH[$arch]}/; s/@SIZE@/$(du -sk "$deb/usr" | cut -f1)/" packaging/control |
-    sed "s/@RUNTIME_DEPENDS@/$(runtime_dependencies "$deb/usr")/" >"$deb/DEBIAN/control"
+  sed "s/@VERSION@/$version/; s/@ARCH@/${DEBIAN_ARCH[$arch]}/; s/@SIZE@/$(du -sk "$deb/usr" | cut -f1)/" packaging/control \
+    >"$deb/DEBIAN/control"
   echo "Maintainer: $MAINTAINER${DEBEMAIL:+ <$DEBEMAIL>}" >>"$deb/DEBIAN/control"
   (cd "$deb" && find usr -type f -exec md5sum {} +) >"$deb/DEBIAN/md5sums"
   install packaging/prerm.sh "$deb/DEBIAN/prerm"
@@ -202,14 +176,14 @@ version=$(node -p 'require("./package.json").version')
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
+if [ "$#" -eq 0 ]; then download_runtime; fi
 for archive in "$@"; do unpack_runtime "$archive"; done
 npm pack --loglevel=error --ignore-scripts --pack-destination "$work" >/dev/null
 mkdir -p "$OUTPUT"
 for arch in x64 arm64; do
-  if [ ! -e "$work/$arch" ] && [ -e "packaging/runtime-$arch.txt" ]; then install_runtime "$arch"; fi
   if [ -e "$work/$arch" ]; then
     build "$arch"
   else
-    echo "skipped $arch, which has no pinned runtime. Run: npm run package -- node-v$NODE_MAJOR.*-linux-$arch.tar.xz" >&2
+    echo "skipped $arch, which has no archive. Run: npm run package -- node-v$NODE_MAJOR.*-linux-$arch.tar.xz" >&2
   fi
 done

@@ -2,7 +2,7 @@
  * Builds `dist` incrementally: a step is skipped while its inputs are unchanged. npm runs this after an
  * install, and before starting and testing.
  *
- * After `npm ci --omit=dev` there is no compiler. The build then fetches esbuild, preact and koffi temporarily
+ * After `npm ci --omit=dev` there is no compiler. The build then fetches esbuild and preact temporarily
  * and produces only the runtime files. Without a network, it prints a warning and lets the install succeed.
  */
 import { spawnSync } from 'node:child_process';
@@ -35,7 +35,7 @@ const ENTRY_POINTS = ['main', 'main-start', 'main-cluster'];
 function bundleCommand(entry, outfile, ...flags) {
   return [
     `esbuild ${entry} --outfile=${outfile} --bundle --packages=external "--external:#tools/*"`,
-    '--alias:node:http=./scripts/lazy-http.cjs --platform=node --format=esm --target=node20',
+    '--alias:node:http=./scripts/lazy-http.cjs --platform=node --format=esm --target=node26',
     '--minify-whitespace --line-limit=160 --log-level=warning',
     ...flags,
   ].join(' ');
@@ -111,7 +111,7 @@ function commandsWithoutCompilers() {
   return {
     compile: `${fetched} esbuild ${sources.join(' ')} --outdir=dist --outbase=. --log-level=warning`,
     checks: COMMANDS.checks,
-    native: `${fetching('esbuild', 'koffi')} sh -c '${beside} ${COMMANDS.native}'`,
+    native: COMMANDS.native,
     bundle: `${fetched} sh -c '${COMMANDS.bundle}'`,
     pages: `${fetching('esbuild', 'preact')} sh -c '${beside} ${COMMANDS.pages}'`,
     manual: COMMANDS.manual,

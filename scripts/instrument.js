@@ -2,7 +2,6 @@
 import { transformSync } from 'esbuild';
 import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import process from 'node:process';
 import { instrument, INSTRUMENTED_FILES } from '../dist/tools/mutants/instrument.js';
 
 const COPY = 'dist/instrumented';
@@ -15,16 +14,8 @@ for (const directory of ['src', 'tools', 'clients', 'bench', 'test']) {
   }
 }
 
-for (const file of INSTRUMENTED_FILES) {
-  try {
-    const source = instrument(file, existsSync(file) ? readFileSync(file, 'utf8') : undefined);
-    const { code } = transformSync(source, {
-      loader: 'ts',
-      sourcefile: `${file} with tools/mutants`,
-    });
-    writeFileSync(`${COPY}/${file.replace(/\.ts$/, '.js')}`, code);
-  } catch (error) {
-    process.stderr.write(`${error.message}\n`);
-    process.exitCode = 1;
-  }
+for (const file of [...INSTRUMENTED_FILES].filter(existsSync)) {
+  const source = instrument(file, readFileSync(file, 'utf8'));
+  const { code } = transformSync(source, { loader: 'ts', sourcefile: `${file} with tools/mutants` });
+  writeFileSync(`${COPY}/${file.replace(/\.ts$/, '.js')}`, code);
 }

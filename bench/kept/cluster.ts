@@ -34,7 +34,6 @@ export interface Placement {
 
 export interface KeptOptions {
   readonly flags?: readonly string[];
-  readonly kept?: 'database' | 'directory';
   readonly script?: string;
   readonly python?: string;
   /** The simulated round-trip time between the nodes. */
@@ -64,7 +63,7 @@ export class KeptCluster {
 
   static async start(
     context: Pick<Context, 'freshCluster'>,
-    { flags = [], kept = 'database', python = 'python3', round_trip_ms = 0, script }: KeptOptions = {},
+    { flags = [], python = 'python3', round_trip_ms = 0, script }: KeptOptions = {},
   ): Promise<KeptCluster> {
     const [bare_port = 0, ...ports] = await freePorts(1 + 2 * NODES);
     const homes: string[] = [];
@@ -73,14 +72,15 @@ export class KeptCluster {
       homes[node] = dirname(file);
       mkdirSync(dirname(file), { recursive: true });
       const port = String(ports[NODES + node]);
-      const run = joinWords([python, PROGRAM, file, port, kept]);
+      const run = joinWords([python, PROGRAM, file, port, 'directory']);
       return [
         '--run',
         run,
         '--keep',
-        kept === 'database' ? file : dirname(file),
+        dirname(file),
         '--front',
         `${host}:${ports[node]}=${port}`,
+        ...(flags.includes('--front-mode') ? [] : ['--front-mode', 'tcp']),
         ...flags,
       ];
     };

@@ -94,7 +94,6 @@ def main() -> None:
     parser.add_argument('--mb', type=int, default=30)
     parser.add_argument('--mode', choices=['delete', 'wal'], default='delete')
     parser.add_argument('--synchronous', choices=['full', 'normal', 'off'], default='full')
-    parser.add_argument('--keep-file', action='store_true', help='pin the database with --keep FILE')
     parser.add_argument('--nodes', default='3')
     parser.add_argument('--clients', type=int, nargs='+', default=[1, 8])
     parser.add_argument('--writes', type=int, default=500)
@@ -106,7 +105,7 @@ def main() -> None:
         create(path, options)
         flags = {
             'nodes': options.nodes, 'base-port': port, 'http-base-port': port + 20, 'data-dir': f'{top}/nodes',
-            'leader-timeout-ms': 5000, 'keep': path if options.keep_file else f'{path.parent}/', 'front': f'{port + 10}={port + 29}',
+            'leader-timeout-ms': 5000, 'keep': f'{path.parent}/', 'front': f'{port + 10}={port + 29}',
             'run': shlex.join([sys.executable, __file__, 'serve', str(path), str(port + 29), options.synchronous]),
         }
         command = ['node', options.paxosd, 'cluster', *(f'--{name}={value}' for name, value in flags.items())]

@@ -47,7 +47,8 @@ async function repeat(client: Client, value: string, count: number): Promise<voi
 /** Creates the rows from seeds, so that the log stays short. */
 export async function fill(cluster: LedgerCluster, client: Client, megabytes: number): Promise<void> {
   for (let seed = 0; seed * MB_PER_FILL < megabytes; seed++) {
-    await client.request(`fill ${seed} ${ROWS_PER_FILL}`);
+    const share = Math.min(1, megabytes / MB_PER_FILL - seed);
+    await client.request(`fill ${seed} ${Math.ceil(share * ROWS_PER_FILL)}`);
   }
   await repeat(client, 'add other', SMALL_REQUESTS);
   await applied(cluster);
@@ -63,14 +64,18 @@ export async function applied(cluster: LedgerCluster): Promise<void> {
 }
 
 /** Whether a snapshot is being saved or received. Earlier releases do not report all of that in their status. */
-function hasUnfinishedSnapshot({ node }: Machine): boolean {
+export function hasUnfinishedSnapshot({ node }: Machine): boolean {
   const directory = join(node.directory, 'snapshots');
   const files = existsSync(directory) ? readdirSync(directory) : [];
   return files.some((file) => file.endsWith('.app') && !files.includes(file.replace(/app$/, 'node')));
 }
 
 /** Lengthens the log until every node has a snapshot of the whole state. */
-async function routineSnapshot({ cluster, client, state_bytes }: Subject): Promise<void> {
+export async function routineSnapshot({
+  cluster,
+  client,
+  state_bytes,
+}: Pick<Subject, 'cluster' | 'client' | 'state_bytes'>): Promise<void> {
   const hasSnapshot = ({ snapshots }: AgentStatus): boolean =>
     snapshots?.kept.some(({ bytes }) => bytes > state_bytes / 2) === true;
   // The leader would save its own if the log outran the followers' saves.
@@ -79,6 +84,11 @@ async function routineSnapshot({ cluster, client, state_bytes }: Subject): Promi
   while (!(await cluster.until('the end of a snapshot', whenIdle))) {
     await repeat(client, PADDING, 2 * PADDINGS_PER_MB);
   }
+}
+
+/** Moves the padding out of the entries that `ledger.py` replays at its start. */
+export function shortenReplay({ client }: Pick<Subject, 'client'>): Promise<void> {
+  return repeat(client, 'add other', SMALL_REQUESTS);
 }
 
 async function restartFollower({ cluster }: Subject): Promise<void> {
@@ -200,7 +210,7 @@ export const EVENTS: readonly LedgerEvent[] = [
   {
     name: "a follower's restart",
     kind: 'fault',
-    prepare: ({ client }) => repeat(client, 'add other', SMALL_REQUESTS),
+    prepare: shortenReplay,
     run: restartFollower,
   },
   { name: 'application crash', kind: 'fault', run: crashApplication },

@@ -52,7 +52,7 @@ async function measure(context: Context, size_mb: number): Promise<string[]> {
     peers: [],
     directory,
     env: {},
-    flags: [...flags, '--backup-to', store],
+    flags: [...flags, '--backup-to', store, '--backup-async'],
     node_flags: [],
   });
   try {

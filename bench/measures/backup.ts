@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import type { BackupStatus } from '../../src/server/backup/status.js';
 import { joinWords } from '../../src/process/shell-words.js';
@@ -138,11 +138,12 @@ async function database(context: Context): Promise<Table> {
       '--run',
       run,
       '--keep',
-      file,
+      dirname(file),
       '--front',
       `${LOOPBACK}:${front}=${port}`,
       '--backup-to',
       storeOf(directory),
+      '--backup-async',
     ];
   };
   const cluster = await context.freshCluster(1, { runs });
@@ -193,7 +194,7 @@ async function putsPerDay(
 }
 
 async function restoreSeconds({ directory }: BenchCluster): Promise<number> {
-  const words = [PAXOSD, 'restore', storeOf(directory), '--database', join(directory, 'restored.db')];
+  const words = [PAXOSD, 'restore', storeOf(directory), '--directory', join(directory, 'restored')];
   const from_ms = performance.now();
   const child = endWithBench(spawn(process.execPath, words, { stdio: 'ignore' }));
   const [code] = (await once(child, 'exit')) as [number | null];

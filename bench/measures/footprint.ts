@@ -23,7 +23,7 @@ async function rowOf(
   options: KeptOptions,
   measure: (placement: Placement, client: ProgramClient) => Promise<string[]>,
 ): Promise<string[]> {
-  const cluster = await KeptCluster.start(context, { ...options, script, kept: 'directory' });
+  const cluster = await KeptCluster.start(context, { ...options, script });
   try {
     const placement = await cluster.placement();
     const client = await ProgramClient.open(placement.primary.front);

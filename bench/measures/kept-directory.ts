@@ -54,7 +54,7 @@ async function withCluster(
   context: Context,
   measure: (cluster: KeptCluster) => Promise<void>,
 ): Promise<void> {
-  const cluster = await KeptCluster.start(context, { kept: 'directory' });
+  const cluster = await KeptCluster.start(context);
   try {
     await measure(cluster);
   } finally {
@@ -105,7 +105,7 @@ async function byFiles(context: Context): Promise<Table> {
   try {
     for (const files of directory.files) {
       context.step(`a directory of ${files} files`);
-      const cluster = await KeptCluster.start(context, { kept: 'directory' });
+      const cluster = await KeptCluster.start(context);
       subjects.push({ files, cluster, medians: ACTIONS.map(() => []) });
       await createFiles(cluster, files, SMALL_FILE_BYTES);
       for (const action of ACTIONS) await turn(cluster, action, compile_ms / 2);

@@ -73,18 +73,20 @@ export const largeState: Measure = {
   },
 };
 
-function requireSpace(directory: string, megabytes: number): void {
+export function timeoutFor_ms(megabytes: number): number {
+  return TIMEOUT.base_ms + megabytes * TIMEOUT.per_mb_ms;
+}
+
+export function requireSpace(directory: string, megabytes: number): void {
   const { bavail, bsize } = statfsSync(directory);
   const needed_mb = DISK_PER_STATE * megabytes;
   if (bavail * bsize >= needed_mb * MB) return;
-  throw new BenchError(
-    `large-state: ${directory} needs ${needed_mb} MB of free space. Lower --mb, or change --data-dir`,
-  );
+  throw new BenchError(`${directory} needs ${needed_mb} MB of free space. Lower --mb, or change --data-dir`);
 }
 
 async function measureRun(context: Context, checkout: Checkout, megabytes: number): Promise<Run> {
   const directory = join(context.directory, `large-state-${checkout.name}-${megabytes}`);
-  const timeout_ms = TIMEOUT.base_ms + megabytes * TIMEOUT.per_mb_ms;
+  const timeout_ms = timeoutFor_ms(megabytes);
   const cluster = new LedgerCluster({ script: checkout.script, directory, timeout_ms });
   try {
     await cluster.start();

@@ -19,7 +19,7 @@ export const proxyModes: Measure = {
   async run(context) {
     const { title } = this;
     if (!hasWrk()) return { title, text: ['Skipped: this needs wrk.'], tables: [] };
-    const tcp: Variant = { name: 'TCP', kept: 'directory' };
+    const tcp: Variant = { name: 'TCP' };
     const http: Variant = { ...tcp, name: 'HTTP', flags: ['--front-mode', 'http'] };
     return { title, text: [METHOD], tables: await compareVariants(context, tcp, http, LOADS) };
   },
@@ -37,34 +37,25 @@ const SUMMARY_HEADINGS = [
 export const checkouts: Measure = {
   name: 'checkouts',
   title: 'Small writes in two checkouts',
-  steps: () => 2 * WRITES.length,
+  steps: () => WRITES.length,
   async run(context) {
     const { title } = this;
     if (context.against === undefined || !hasWrk()) {
       return { title, text: ['Skipped: this needs wrk and `--against`.'], tables: [] };
     }
-    const tables: Table[] = [];
-    const rows: string[][] = [];
-    for (const kept of ['database', 'directory'] as const) {
-      const other = { name: 'other', kept, script: context.against };
-      const [rates, costs] = await compareVariants(context, other, { name: 'this', kept }, WRITES);
-      tables.push(rates, costs);
-      const mode = kept === 'database' ? '`--keep FILE`' : '`--keep DIR`';
-      rows.push([
-        mode,
-        joinedColumn(rates, 4),
-        joinedColumn(rates, 6),
-        joinedColumn(costs, 1),
-        joinedColumn(costs, 2),
-      ]);
-    }
+    const other = { name: 'other', script: context.against };
+    const [rates, costs] = await compareVariants(context, other, { name: 'this' }, WRITES);
+    const summary = [
+      joinedColumn(rates, 4),
+      joinedColumn(rates, 6),
+      joinedColumn(costs, 1),
+      joinedColumn(costs, 2),
+    ];
+    const rows = [['`--keep DIR`', ...summary]];
     return {
       title,
-      text: [
-        METHOD,
-        'The first two tables are for `--keep FILE`, the next two for `--keep DIR`, and the last summarizes them.',
-      ],
-      tables: [...tables, { name: 'modes', headings: SUMMARY_HEADINGS, rows }],
+      text: [METHOD, 'The last table summarizes the others.'],
+      tables: [rates, costs, { name: 'modes', headings: SUMMARY_HEADINGS, rows }],
     };
   },
 };

@@ -51,9 +51,8 @@ function postgresMeasure(name: string, variant: string, options: KeptOptions): M
 }
 
 export const POSTGRES_MEASURES: readonly Measure[] = [
-  postgresMeasure('postgres', '--keep FILE', {}),
-  postgresMeasure('postgres-http', '--keep FILE in HTTP mode', { flags: ['--front-mode', 'http'] }),
-  postgresMeasure('postgres-directory', '--keep DIR', { kept: 'directory' }),
+  postgresMeasure('postgres-http', '--keep DIR in HTTP mode', { flags: ['--front-mode', 'http'] }),
+  postgresMeasure('postgres-directory', '--keep DIR', {}),
   postgresSettings,
 ];
 

@@ -124,7 +124,7 @@ async function measureFailover(target: Target): Promise<number> {
 }
 
 async function measureKept(script: string): Promise<SystemResults['kept']> {
-  const cluster = await KeptCluster.start({ freshCluster }, { script, kept: 'directory' });
+  const cluster = await KeptCluster.start({ freshCluster }, { script });
   const { node, front } = (await cluster.placement()).primary;
   const { address } = node.address;
   const client = await ProgramClient.open(front, undefined, address);

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -36,7 +37,7 @@ type App struct {
 	Read Handler
 	// Save writes the complete state to the given snapshot file, and Load restores it from there before any
 	// value is handled. Without them, the log is never compacted and is replayed in full at every start.
-	// Save may return the result of [InBackground].
+	// Save may return the result of [InBackground], and may be wrapped by [WithDigest].
 	Save, Load func(path string) error
 	// First is the first entry to receive, for an application that commits its own database. Prefer
 	// [RunWithDatabase].
@@ -92,6 +93,44 @@ func InBackground(write func() error) error {
 type backgroundSave func() error
 
 func (backgroundSave) Error() string { return "the result of InBackground must be returned by Save" }
+
+// WithDigest returns the Save of an application whose snapshots can have different bytes for equal states.
+// Given the file that save has completed, digest returns text or bytes that are equal for equal states. The
+// nodes compare its hash instead of the file. After [InBackground], it runs in that goroutine.
+//
+// Only the SDK may call the returned function.
+func WithDigest[Digest ~string | ~[]byte](
+	save func(path string) error, digest func(path string) (Digest, error),
+) func(path string) error {
+	return func(path string) error {
+		return &digestedSave{result: save(path), digest: func() ([]byte, error) {
+			result, err := digest(path)
+			return []byte(result), err
+		}}
+	}
+}
+
+// digestedSave carries the digest function in the result of Save. A new field of [App] would break the programs
+// whose literals have no field names.
+type digestedSave struct {
+	result error
+	digest func() ([]byte, error)
+}
+
+func (*digestedSave) Error() string { return "the result of WithDigest must be used as Save" }
+
+// hash returns the hash of the application's digest. It is empty if there is none, which does not fail the save.
+func (d *digestedSave) hash(path string) string {
+	if d == nil {
+		return ""
+	}
+	var result []byte
+	if err := recovering(func() (err error) { result, err = d.digest(); return err }); err != nil {
+		fmt.Fprintf(os.Stderr, "cannot compute the digest of %s: %s\n", path, err)
+		return ""
+	}
+	return fmt.Sprintf("%x", sha256.Sum256(result))
+}
 
 // AppAddress reads the node's address from -paxos_addr=A -paxos_port=P (one or two dashes, = or a space), or
 // else from the environment variables PAXOS_ADDR and PAXOS_PORT.
@@ -331,10 +370,9 @@ func (app TimedApp) apply(m *message) (*message, error) {
 		request.actions = &pendingActions{}
 	}
 	value, err := attempt(app.handlerOf(m), string(m.Value), request)
-	var refusal AppError
-	if errors.As(err, &refusal) {
+	if refusal, ok := errors.AsType[AppError](err); ok {
 		value = "error: " + refusal.Error()
-	} else if errors.Is(err, errActionLimit) {
+	} else if errors.Is(err, errActionLimit) || errors.Is(err, errValueLimit) {
 		fmt.Fprintf(os.Stderr, "the handler stopped at entry %d: %s\n", m.Entry, err)
 		value = "error: " + err.Error()
 		request.actions.fields(&answer)
@@ -345,6 +383,7 @@ func (app TimedApp) apply(m *message) (*message, error) {
 	} else if err != nil {
 		return nil, fmt.Errorf("the handler failed at entry %d: %w", m.Entry, err)
 	} else {
+		value = request.actions.fit(value)
 		request.actions.fields(&answer)
 	}
 	if m.Request.Noset {
@@ -378,19 +417,23 @@ func (app TimedApp) saveOrLoad(m *message, answers *responseWriter) *message {
 		noteSnapshot(string(m.Load))
 		return app.Load(string(m.Load))
 	})
+	digested, hasDigest := errors.AsType[*digestedSave](err)
+	if hasDigest {
+		err = digested.result
+	}
 	var write backgroundSave
 	if m.Save == "" || !errors.As(err, &write) {
-		return fileResponse(m, err)
+		return fileResponse(m, err, digested)
 	}
 	go func() {
-		answers.Write(fileResponse(m, recovering(write)).line())
+		answers.Write(fileResponse(m, recovering(write), digested).line())
 		answers.Flush()
 	}()
 	return nil
 }
 
 // fileResponse reports the result of a save or a load.
-func fileResponse(m *message, err error) *message {
+func fileResponse(m *message, err error, digested *digestedSave) *message {
 	answer := message{Type: typeAppResponse, Entry: m.Entry, Save: m.Save, Load: m.Load}
 	if err == nil && m.Save != "" {
 		err = checkSnapshot(string(m.Save))
@@ -398,6 +441,8 @@ func fileResponse(m *message, err error) *message {
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "cannot save or load the snapshot at entry %d: %s\n", m.Entry, err)
 		answer.Value = literal(err.Error())
+	} else {
+		answer.Digest = digested.hash(string(m.Save))
 	}
 	return &answer
 }
@@ -418,6 +463,8 @@ func attempt(handle TimedHandler, value string, request TimedRequest) (answer st
 	defer func() {
 		if reason := recover(); reason == errActionLimit {
 			err = errActionLimit
+		} else if reason == errValueLimit {
+			err = errValueLimit
 		} else if reason != nil {
 			err = fmt.Errorf("panic: %v\n%s", reason, debug.Stack())
 		}

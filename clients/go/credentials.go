@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"unicode/utf8"
 
 	"paxosd/internal/text"
 )
@@ -104,8 +105,8 @@ func (c *credentials) read() (*identity, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot read client file: %w", err)
 	}
-	if isUTF16(contents) {
-		return nil, fmt.Errorf("%s is encoded as UTF-16; save it as UTF-8", c.path)
+	if !utf8.Valid(contents) {
+		return nil, fmt.Errorf("%s is not UTF-8 text; save it as UTF-8", c.path)
 	}
 	read, err := c.parse(normalize(contents))
 	if err != nil {
@@ -145,15 +146,6 @@ func (c *credentials) check(found fs.FileInfo) error {
 		return fmt.Errorf("%s is too large for a client file", c.path)
 	}
 	return nil
-}
-
-// isUTF16 reports whether a file starts with a UTF-16 byte-order mark, or with an ASCII character in UTF-16.
-func isUTF16(contents []byte) bool {
-	if len(contents) < 2 {
-		return false
-	}
-	start := string(contents[:2])
-	return start == "\xff\xfe" || start == "\xfe\xff" || (start[0] == 0) != (start[1] == 0)
 }
 
 // normalize removes a byte-order mark, trailing whitespace and empty lines, and converts line endings to LF.
@@ -223,12 +215,10 @@ func (c *credentials) explain(err error) string {
 
 // reasonOf returns the cause of a network error without the address, which the caller adds.
 func reasonOf(err error) string {
-	var own *net.OpError
-	if errors.As(err, &own) {
+	if own, ok := errors.AsType[*net.OpError](err); ok {
 		err = own.Err
 	}
-	var call *os.SyscallError
-	if errors.As(err, &call) {
+	if call, ok := errors.AsType[*os.SyscallError](err); ok {
 		err = call.Err
 	}
 	return err.Error()

@@ -13,7 +13,7 @@ type Database interface {
 	// there is one.
 	Token() (string, error)
 	// Store replaces the stored token in the transaction, and begins one if none is open. It is called before
-	// every change.
+	// every change, and before the first read after one.
 	Store(token string) error
 	// Commit commits the transaction.
 	Commit() error
@@ -52,7 +52,8 @@ var errNoCommits = errors.New("a Database needs a node that requests commits, wh
 type transaction struct {
 	database Database
 	// Empty until the node has requested a commit.
-	stored string
+	stored       string
+	followsWrite bool
 }
 
 // resume returns the token to present to the node.
@@ -79,11 +80,8 @@ func (t *transaction) serve(m *message, apply func(*message) (*message, error)) 
 	if m.Save != "" || m.Load != "" {
 		return apply(m)
 	}
-	if !m.Read {
-		// If the handler commits, the node does not recognize this token.
-		if err := t.store(fmt.Sprintf("open %d", m.Entry)); err != nil {
-			return nil, err
-		}
+	if err := t.open(m); err != nil {
+		return nil, err
 	}
 	response, err := apply(m)
 	if err != nil {
@@ -92,7 +90,23 @@ func (t *transaction) serve(m *message, apply func(*message) (*message, error)) 
 	return response, t.check(m.Entry)
 }
 
+// open stores the token that precedes a handler.
+func (t *transaction) open(m *message) error {
+	followsWrite := t.followsWrite
+	t.followsWrite = !m.Read
+	switch {
+	case !m.Read:
+		// If the handler commits, the node does not recognize this token.
+		return t.store(fmt.Sprintf("open %d", m.Entry))
+	case followsWrite:
+		// The write may have committed its token and then changed more, so a rollback would not lose that token.
+		return t.store(fmt.Sprintf("read %d", m.Entry))
+	}
+	return nil
+}
+
 func (t *transaction) commit(m *message) error {
+	t.followsWrite = false
 	if t.stored != "" {
 		if err := t.check(m.Entry); err != nil {
 			return err

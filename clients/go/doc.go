@@ -18,4 +18,4 @@
 package paxosd
 
 // Version is the paxosd release that ships this package.
-const Version = "1.1.0"
+const Version = "2.0.0"

@@ -87,9 +87,6 @@ type Asked struct {
 	Entry uint64
 }
 
-// RequestInfo is an alias of [Asked].
-type RequestInfo = Asked
-
 // Error is a failed request. With [errors.Is] it matches one of [ErrDefinite], [ErrUnknown] and
 // [ErrExecuted], and also [context.DeadlineExceeded] after a timeout or [context.Canceled] after a
 // cancellation.

@@ -36,7 +36,7 @@ func ExampleClient_Submit() {
 	}
 	defer client.Close()
 	var calls []*paxosd.Call
-	for i := 0; i < 100; i++ {
+	for i := range 100 {
 		calls = append(calls, client.Submit(context.Background(), fmt.Sprint("value ", i)))
 	}
 	for _, call := range calls {

@@ -142,10 +142,7 @@ func (v *failureDetector) check(passed time.Duration) func() {
 	}
 	switch heard {
 	case answers:
-		v.pingTimeout = time.Duration(float64(v.pingTimeout) * recovery)
-		if v.pingTimeout < v.limits.beside {
-			v.pingTimeout = v.limits.beside
-		}
+		v.pingTimeout = max(time.Duration(float64(v.pingTimeout)*recovery), v.limits.beside)
 		v.pause = v.pingTimeout
 	case pong:
 		v.pause = twice(v.pause)

@@ -147,10 +147,7 @@ func (f *leaderFinder) proceed(atLeast time.Duration) {
 		f.isRunning = false
 		return
 	}
-	wait := backoff(f.attempts - len(f.clusterInfo.withAlternates(f.servers)))
-	if wait < atLeast {
-		wait = atLeast
-	}
+	wait := max(backoff(f.attempts-len(f.clusterInfo.withAlternates(f.servers))), atLeast)
 	if wait > 0 {
 		f.timer = f.loop.after(wait, f.ask)
 	} else {

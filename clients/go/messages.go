@@ -73,6 +73,7 @@ type message struct {
 	Saves         bool    `json:"saves,omitempty"`
 	Save          literal `json:"save,omitempty"`
 	Load          literal `json:"load,omitempty"`
+	Digest        string  `json:"digest,omitempty"`
 	Resume        literal `json:"resume,omitempty"`
 	Commit        string  `json:"commit,omitempty"`
 	Error         literal `json:"error,omitempty"`

@@ -1,5 +1,7 @@
 package paxosd
 
+import "slices"
+
 import "time"
 
 // pending is the state of a request from submission to response.
@@ -54,12 +56,7 @@ func (p *pending) settle(answer Answer, err error) {
 }
 
 func (p *pending) isAskedBy(call *Call) bool {
-	for _, one := range p.calls {
-		if one == call {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(p.calls, call)
 }
 
 func (p *pending) detach(call *Call) {

@@ -6,6 +6,8 @@ import (
 	"os"
 	"strconv"
 	"time"
+
+	"paxosd/internal/text"
 )
 
 // AppRequest is the metadata of a value: the client's session id, the request number and the log entry.
@@ -31,7 +33,7 @@ func (r TimedRequest) Later(value string, at time.Time) {
 	action := alarm{literal(value), milliseconds(at)}
 	// Alarms are sent as json.Marshal encodes them, with HTML escapes.
 	encoded, _ := json.Marshal(action) // every field can be encoded
-	r.actions.reserve(len(encoded) + 1)
+	r.actions.reserve(value, len(encoded)+1)
 	r.actions.later = append(r.actions.later, action)
 }
 
@@ -39,7 +41,7 @@ func (r TimedRequest) Later(value string, at time.Time) {
 // the result. After until, the outcome is "unknown". The zero time sets no limit.
 func (r TimedRequest) Call(name, value string, until time.Time) {
 	action := outboundCall{literal(name), literal(value), milliseconds(until)}
-	r.actions.reserve(len(encodeLine(action)))
+	r.actions.reserve(value, len(encodeLine(action)))
 	r.actions.call = append(r.actions.call, action)
 }
 
@@ -55,7 +57,8 @@ func requestOf(m *message) TimedRequest {
 // A node rejects a response with more alarms and calls, or with a longer line.
 const maxActions = 256
 
-var maxActionBytes = lineLimit()
+// The rest of the line is for the other fields, and for an error in place of the value.
+var maxActionBytes = lineLimit() - 512
 
 // lineLimit returns the node's line limit: PAXOS_MAX_LINE_BYTES if it is a positive integer, or else the default.
 func lineLimit() int {
@@ -67,7 +70,10 @@ func lineLimit() int {
 
 // errActionLimit is the panic of an alarm or call that does not fit into the response. If the handler does
 // not recover, the request fails and its earlier alarms and calls remain in effect.
-var errActionLimit = fmt.Errorf("one response can have at most %d alarms and calls, of %d bytes in total", maxActions, maxActionBytes)
+var errActionLimit = fmt.Errorf("one response can have at most %d alarms and calls, of %d bytes together with its value", maxActions, maxActionBytes)
+
+// errValueLimit is the same for a value that exceeds [MaxValueCost].
+var errValueLimit = fmt.Errorf("the value of an alarm or call can have a size of at most %d", MaxValueCost)
 
 type alarm struct {
 	Value literal `json:"value,omitempty"`
@@ -90,9 +96,12 @@ type pendingActions struct {
 }
 
 // reserve counts an alarm or call against the limits. size is its length on the wire, with a separator.
-func (w *pendingActions) reserve(size int) {
+func (w *pendingActions) reserve(value string, size int) {
 	if w == nil || w.isOver {
 		panic("Later and Call require a TimedApp and are allowed only while a value is handled, not in a read or afterwards")
+	}
+	if 6*len(value) > MaxValueCost && ValueCost(value) > MaxValueCost {
+		panic(errValueLimit)
 	}
 	if len(w.later)+len(w.call) == maxActions || w.bytes+size > maxActionBytes {
 		panic(errActionLimit)
@@ -112,6 +121,14 @@ func milliseconds(at time.Time) int64 {
 		return maxNumber // effectively never
 	}
 	return at.Add(time.Millisecond - 1).UnixMilli()
+}
+
+// fit returns the response's value, or an error if it would make the node reject the alarms and calls.
+func (w *pendingActions) fit(value string) string {
+	if w != nil && w.bytes > 0 && w.bytes+len(text.Quote(value)) > maxActionBytes {
+		return "error: " + errActionLimit.Error()
+	}
+	return value
 }
 
 // fields adds the alarms and calls to the response.

@@ -25,7 +25,7 @@ func (s server) String() string {
 // parseServers parses comma-separated HOST:PORT or PORT items.
 func parseServers(list string) ([]server, error) {
 	var servers []server
-	for _, name := range strings.Split(list, ",") {
+	for name := range strings.SplitSeq(list, ",") {
 		if name = strings.TrimSpace(name); name == "" {
 			continue
 		}
@@ -45,7 +45,7 @@ func parseServers(list string) ([]server, error) {
 // serversIn parses a member list from a node, skipping invalid items.
 func serversIn(members string) []server {
 	var servers []server
-	for _, name := range strings.Split(members, ",") {
+	for name := range strings.SplitSeq(members, ",") {
 		if found, ok := readServer(name); ok {
 			servers = append(servers, found)
 		}

@@ -10,9 +10,11 @@ import (
 	"unicode/utf8"
 )
 
-// encoding/json writes this for a lone surrogate: one escape for each of its three bytes. It writes a valid
-// U+FFFD without an escape.
-const replacedSurrogate = `\ufffd\ufffd\ufffd`
+// encoding/json writes this for a lone surrogate: one U+FFFD for each of its three bytes.
+const replacedSurrogate = "\ufffd\ufffd\ufffd"
+
+// The same text as a client may write it in JSON, which a handler then decodes.
+const escapedReplacement = `\ufffd\ufffd\ufffd`
 
 const scanBytes = 64 << 10
 
@@ -22,12 +24,12 @@ var errReplacedSurrogate = errors.New("encoding/json has replaced a lone surroga
 // Whether the state of this process may contain a lone surrogate.
 var hasHandledSurrogate atomic.Bool
 
-// Whether the state may contain replacedSurrogate as a client's text, which json.RawMessage saves unchanged.
+// Whether the state may contain replacedSurrogate as a client's text.
 var hasHandledReplacement atomic.Bool
 
 // noteValue records that a handler receives the value.
 func noteValue(value string) {
-	if strings.Contains(value, replacedSurrogate) {
+	if strings.Contains(value, replacedSurrogate) || strings.Contains(value, escapedReplacement) {
 		hasHandledReplacement.Store(true)
 	}
 	if !utf8.ValidString(value) {

@@ -30,8 +30,8 @@ func TestASnapshotThatLosesALoneSurrogateFails(t *testing.T) {
 		isValid bool
 	}{
 		{"JSON", "tea" + surrogate, json.Marshal, false},
-		{"JSON, across two chunks", strings.Repeat("x", scanBytes-10) + surrogate, json.Marshal, false},
-		{"JSON with replacement characters", "\ufffd\ufffd\ufffd" + replacedSurrogate, json.Marshal, true},
+		{"JSON, across two chunks", strings.Repeat("x", scanBytes-6) + surrogate, json.Marshal, false},
+		{"JSON with replacement characters", replacedSurrogate, json.Marshal, true},
 		{"a client's own JSON", `["` + replacedSurrogate + `"]` + surrogate, encodeDocuments, true},
 		{"gob", replacedSurrogate + surrogate, encodeGob, true},
 	}

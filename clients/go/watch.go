@@ -10,8 +10,6 @@ import (
 const (
 	// A node is pinged after this much idle time.
 	quietPause = 15 * time.Second
-	// Polling interval for a node of an older release, which responds only once.
-	pollPause = time.Second
 	// No application handles reads. If one did before, it is restarting.
 	codeNoReads = "not-connected"
 )
@@ -23,8 +21,8 @@ var finalCodes = map[string]bool{
 	"not-known-chosen": true,
 }
 
-// News is one result of a watch.
-type News struct {
+// WatchEvent is one result of a watch.
+type WatchEvent struct {
 	Value string
 	// Entry is the log position. The result reflects all entries below it.
 	Entry uint64
@@ -32,16 +30,13 @@ type News struct {
 	Err error
 }
 
-// WatchEvent is an alias of [News].
-type WatchEvent = News
-
 // Watch watches a read and sends each new response on the channel, which is closed when the context is done
 // or the client is closed. Any node can serve a watch. A slow consumer skips to the latest response. The
 // first response must arrive within [Options].Timeout.
 //
 // seen is the Entry of an earlier response, or 0. No response reflects an older state.
-func (c *Client) Watch(ctx context.Context, value string, seen uint64) <-chan News {
-	news := make(chan News)
+func (c *Client) Watch(ctx context.Context, value string, seen uint64) <-chan WatchEvent {
+	news := make(chan WatchEvent)
 	w := &watchStream{client: c, value: value, entry: seen, wake: make(chan struct{}, 1), failures: map[server]problem{}}
 	go w.run(ctx, news)
 	return news
@@ -55,19 +50,17 @@ type watchStream struct {
 	// The log position of the last result.
 	entry uint64
 	// The most recent result.
-	last *News
+	last *WatchEvent
 	// The result that the consumer has not taken yet.
-	next     *News
+	next     *WatchEvent
 	isClosed bool
 	wake     chan struct{}
 
 	connection *connection
 	timer      *timer
-	// Whether a poll of a node of an older release is scheduled.
-	isPollDue bool
-	deadline  *timer
-	turn      int
-	attempts  int
+	deadline   *timer
+	turn       int
+	attempts   int
 	// The target of the last redirect.
 	named *server
 	// The failure of each server since the last result, in order of occurrence.
@@ -76,14 +69,14 @@ type watchStream struct {
 }
 
 // run delivers the latest result whenever the consumer is ready.
-func (w *watchStream) run(ctx context.Context, news chan<- News) {
+func (w *watchStream) run(ctx context.Context, news chan<- WatchEvent) {
 	core := w.client.core
 	defer close(news)
 	if ctx.Err() != nil {
 		return
 	}
 	if why := validateValue(w.value); why.code != "" {
-		w.next = &News{Err: w.errorOf(why)}
+		w.next = &WatchEvent{Err: w.errorOf(why)}
 	}
 	core.Lock()
 	w.begin()
@@ -101,8 +94,8 @@ func (w *watchStream) run(ctx context.Context, news chan<- News) {
 		if next == nil && isClosed {
 			return
 		}
-		var to chan<- News
-		var told News
+		var to chan<- WatchEvent
+		var told WatchEvent
 		if next != nil {
 			to, told = news, *next
 		}
@@ -162,7 +155,7 @@ func (w *watchStream) errorOf(why problem) *Error {
 }
 
 func (w *watchStream) fail(why problem) {
-	w.next = &News{Err: w.errorOf(why)}
+	w.next = &WatchEvent{Err: w.errorOf(why)}
 	w.close()
 }
 
@@ -215,29 +208,20 @@ func (w *watchStream) sendPing() {
 
 func (w *watchStream) setTimer(delay time.Duration, act func()) {
 	w.timer.stop()
-	w.isPollDue = false
 	w.timer = w.client.core.after(delay, act)
 }
 
 func (w *watchStream) take(m *message) {
-	if m.isPong() && w.isPollDue {
-		return
-	}
 	// Schedules a ping for when the connection has been idle.
 	w.setTimer(quietPause, w.sendPing)
 	switch {
 	case m.isPong():
+	case m.Type == typeClientResponse && m.Read && !m.Watch:
+		w.refused(problem{"malformed", "the node does not support watches; upgrade it"})
 	case m.Type == typeClientResponse && m.Read:
 		w.attempts = 0
 		w.failures, w.failed = map[server]problem{}, nil
-		w.deliver(News{Value: string(m.Value), Entry: m.Entry})
-		if !m.Watch {
-			w.setTimer(pollPause, func() {
-				w.ask()
-				w.setTimer(quietPause, w.sendPing)
-			})
-			w.isPollDue = true
-		}
+		w.deliver(WatchEvent{Value: string(m.Value), Entry: m.Entry})
 	case m.Type == typeClientRedirect:
 		w.named = readRedirect(m).leader
 		w.leave(problem{"no-leader", "the node has no application that serves reads"})
@@ -246,7 +230,7 @@ func (w *watchStream) take(m *message) {
 	}
 }
 
-func (w *watchStream) deliver(news News) {
+func (w *watchStream) deliver(news WatchEvent) {
 	if news.Entry < w.entry || w.last != nil && w.last.Value == news.Value {
 		return
 	}

@@ -6,7 +6,7 @@
 
   <groupId>paxosd</groupId>
   <artifactId>paxosd-client</artifactId>
-  <version>1.1.0</version>
+  <version>2.0.0</version>
   <name>paxosd client</name>
   <description>Client library and application SDK for paxosd</description>
   <licenses>
@@ -16,7 +16,7 @@
   </licenses>
 
   <properties>
-    <maven.compiler.release>17</maven.compiler.release>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
 
@@ -24,7 +24,7 @@
     <plugins>
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
-        <version>3.13.0</version>
+        <version>3.16.0</version>
         <configuration>
           <compilerArgs>
             <arg>-Xlint:all</arg>
@@ -33,7 +33,7 @@
       </plugin>
       <plugin>
         <artifactId>maven-source-plugin</artifactId>
-        <version>3.3.1</version>
+        <version>3.4.0</version>
         <executions>
           <execution>
             <goals>

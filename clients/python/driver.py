@@ -6,8 +6,9 @@
 import json
 import sys
 import threading
+from collections.abc import Callable
 from functools import partial
-from typing import Any, Callable, Dict
+from typing import Any
 
 from paxosd_client import (
     Answer,
@@ -21,19 +22,19 @@ from paxosd_client import (
     to_json,
 )
 
-clients: Dict[str, Client] = {}
+clients: dict[str, Client] = {}
 # Errors with an unknown outcome, by call name.
-unknown: Dict[str, UnknownOutcomeError] = {}
+unknown: dict[str, UnknownOutcomeError] = {}
 printing = threading.Lock()
 
 
-def print_result(result: Dict[str, Any]) -> None:
+def print_result(result: dict[str, Any]) -> None:
     with printing:
         sys.stdout.buffer.write(to_json(result).encode("utf-8") + b"\n")
         sys.stdout.buffer.flush()
 
 
-def watch(client: Client, call: Dict[str, Any]) -> None:
+def watch(client: Client, call: dict[str, Any]) -> None:
     try:
         for news in client.watch(call["value"]):
             print_result({"call": call["call"], "news": news.value, "entry": news.entry})
@@ -41,7 +42,7 @@ def watch(client: Client, call: Dict[str, Any]) -> None:
         print_error(call, error)
 
 
-def report(call: Dict[str, Any], ask: Callable[[], Answer]) -> None:
+def report(call: dict[str, Any], ask: Callable[[], Answer]) -> None:
     try:
         answer = ask()
         result = {"answer": answer.value, "entry": answer.entry, "id": answer.id, "no": answer.no}
@@ -50,14 +51,14 @@ def report(call: Dict[str, Any], ask: Callable[[], Answer]) -> None:
         print_error(call, error)
 
 
-def print_error(call: Dict[str, Any], error: RequestError) -> None:
+def print_error(call: dict[str, Any], error: RequestError) -> None:
     if isinstance(error, UnknownOutcomeError):
         unknown[call["call"]] = error
     failure = {"error": error.certainty, "code": error.code, "id": error.asked.id, "no": error.asked.no}
     print_result({"call": call["call"], **failure})
 
 
-def take(call: Dict[str, Any]) -> None:
+def take(call: dict[str, Any]) -> None:
     name, timeout_ms = call["client"], call.get("timeout_ms")
     if call["do"] == "open":
         session = Session(**call["session"]) if "session" in call else None
@@ -81,7 +82,7 @@ def take(call: Dict[str, Any]) -> None:
         report_later(call, partial(client.outcome, unknown[call["of"]], timeout_ms))
 
 
-def report_later(call: Dict[str, Any], ask: Callable[[], Answer]) -> None:
+def report_later(call: dict[str, Any], ask: Callable[[], Answer]) -> None:
     threading.Thread(target=report, args=(call, ask), daemon=True).start()
 
 
@@ -90,7 +91,7 @@ def answer(value: str, request: AppRequest) -> str:
         raise AppError("no such thing")
     if value == "crash":
         raise ValueError("as asked")
-    return "%d.%d@%d %s" % (request.id, request.no, request.entry, value)
+    return f"{request.id}.{request.no}@{request.entry} {value}"
 
 
 def answer_in_time(value: str, request: AppRequest) -> str:
@@ -103,11 +104,11 @@ def answer_in_time(value: str, request: AppRequest) -> str:
 
 
 def read_in_time(value: str, request: AppRequest) -> str:
-    return "%s at %d" % (answer(value, request), request.time_ms)
+    return f"{answer(value, request)} at {request.time_ms}"
 
 
 def later(value: str, request: AppRequest) -> None:
-    request.call("heard", "%s:%s:%s:%s" % (value, request.called, request.outcome, request.answer))
+    request.call("heard", f"{value}:{request.called}:{request.outcome}:{request.answer}")
 
 
 def drive() -> None:

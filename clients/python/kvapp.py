@@ -4,11 +4,9 @@
 import json
 import re
 import sys
-from typing import Dict, Optional, Tuple
-
-from paxosd_client import run_app, to_json, well_formed
 
 from _paxosd.output import handle_help  # after paxosd_client, which locates it
+from paxosd_client import run_app, to_json, well_formed
 
 # The error texts in responses. They are replicated state and must not change.
 MALFORMED = "not a key-value request"
@@ -47,7 +45,7 @@ class KvStore:
     """The state machine of the key-value application."""
 
     def __init__(self) -> None:
-        self._values: Dict[str, str] = {}
+        self._values: dict[str, str] = {}
 
     def apply(self, text: str) -> str:
         """Applies one value of the log and returns the response. Never raises, whatever the input."""
@@ -68,13 +66,13 @@ class KvStore:
         with open(path, encoding="utf-8", newline="\n") as file:
             self._values = dict(json.loads(line) for line in file)
 
-    def _answer(self, text: str, operations: Tuple[str, ...]) -> str:
+    def _answer(self, text: str, operations: tuple[str, ...]) -> str:
         if _REQUEST.fullmatch(text) is None:
             return refuse(MALFORMED)
         # Members are optional. Unescaping can make separate surrogates adjacent, so join them.
         request = {well_formed(name): well_formed(member) for name, member in json.loads(text).items()}
-        key: Optional[str] = request.get("key")
-        value: Optional[str] = request.get("value")
+        key: str | None = request.get("key")
+        value: str | None = request.get("value")
         if request.get("op") not in operations:
             return refuse(UNKNOWN_OPERATION)
         if key is None:

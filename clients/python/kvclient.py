@@ -8,8 +8,11 @@ import re
 import shlex
 import sys
 import threading
-from typing import Any, List, NoReturn, Optional, Tuple
+from typing import Any, NoReturn
 
+from _paxosd import VERSION  # after paxosd_client, which locates it
+from _paxosd.messages import without_secrets
+from _paxosd.output import end, write
 from kvapp import NOT_FOUND, get_request, put_request
 from paxosd_client import (
     MAX_SAFE_INTEGER,
@@ -21,10 +24,6 @@ from paxosd_client import (
     parse_servers,
     well_formed,
 )
-
-from _paxosd import VERSION  # after paxosd_client, which locates it
-from _paxosd.messages import without_secrets
-from _paxosd.output import end, write
 
 # The command's exit codes (clients/README.md, "Key-value command").
 OK, KEY_NOT_FOUND, USAGE, DEFINITE, UNKNOWN, UNREACHABLE, EXECUTED = range(7)
@@ -63,7 +62,7 @@ def age(text: str) -> int:
     return 0 if text == "0" else milliseconds(text)
 
 
-def id_and_no(text: str) -> Tuple[int, int]:
+def id_and_no(text: str) -> tuple[int, int]:
     match = re.fullmatch("([1-9][0-9]*):([1-9][0-9]*)", text)
     if match and int(match.group(1)) <= MAX_SAFE_INTEGER and int(match.group(2)) <= MAX_SAFE_INTEGER:
         return int(match.group(1)), int(match.group(2))
@@ -78,13 +77,13 @@ FRONT_OPERANDS = {"--age-ms", "--as"}
 WORDS_BEFORE_VALUE = 2
 
 
-def split_words(given: List[str]) -> Tuple[List[str], List[str]]:
+def split_words(given: list[str]) -> tuple[list[str], list[str]]:
     """Separates `put k v --timeout-ms 100` into positional arguments and options. An option and its
     operand must be two arguments, so that a script's "$text" is never mistaken for one. Nothing after
     `--` is an option.
     """
-    words: List[str] = []
-    options: List[str] = []
+    words: list[str] = []
+    options: list[str] = []
     rest = list(given)
     while rest:
         word = rest.pop(0)
@@ -97,7 +96,7 @@ def split_words(given: List[str]) -> Tuple[List[str], List[str]]:
     return words, options
 
 
-def split_line(given: List[str]) -> Tuple[List[str], List[str]]:
+def split_line(given: list[str]) -> tuple[list[str], list[str]]:
     """Splits the command line into the options with the servers, and the request arguments."""
     at = 0
     while at < len(given) and given[at].startswith("-") and given[at] != "--":
@@ -115,7 +114,7 @@ class Parser(argparse.ArgumentParser):
         super().error(without_secrets(message))
 
 
-def parse_arguments(given: List[str]) -> Any:
+def parse_arguments(given: list[str]) -> Any:
     parser = Parser(
         prog="kvclient.py",
         description="Put and get keys of the key-value application of a paxosd cluster.",
@@ -144,7 +143,7 @@ def parse_arguments(given: List[str]) -> Any:
     foreign = next((word for word in given if re.search("[\ud800-\udfff]", word)), None)
     if foreign is not None:
         shown = os.fsencode(foreign).decode("latin-1")
-        parser.error('"%s" is not valid UTF-8: set the terminal to UTF-8, or convert it with iconv' % shown)
+        parser.error(f'"{shown}" is not valid UTF-8: set the terminal to UTF-8, or convert it with iconv')
     arguments = parser.parse_args(head)
     arguments.words = words
     try:
@@ -157,19 +156,19 @@ def parse_arguments(given: List[str]) -> Any:
     return arguments
 
 
-def parse_request(words: List[str]) -> str:
+def parse_request(words: list[str]) -> str:
     """Encodes the request given by the arguments. Raises ValueError."""
     operation = words[0] if words else ""
     if operation not in ("put", "get"):
-        raise ValueError('unknown operation "%s": use put or get' % operation)
+        raise ValueError(f'unknown operation "{operation}": use put or get')
     if len(words) < 2:
-        raise ValueError("%s needs a key" % operation)
+        raise ValueError(f"{operation} needs a key")
     if operation == "get" and len(words) > 2:
         raise ValueError("get takes one key")
     if operation == "get":
         return get_request(words[1])
     if len(words) < 3:
-        raise ValueError("put needs a value: put %s VALUE…" % words[1])
+        raise ValueError(f"put needs a value: put {words[1]} VALUE…")
     return put_request(words[1], " ".join(words[2:]))
 
 
@@ -196,11 +195,11 @@ def report(text: str) -> int:
     # A closed pipe, as in `kvclient.py … | head -c 10`, is not an error.
     if error is None or isinstance(error, BrokenPipeError):
         return OK
-    print_error("the request was executed, but the response cannot be printed: %s" % error.strerror)
+    print_error(f"the request was executed, but the response cannot be printed: {error.strerror}")
     return EXECUTED
 
 
-def read_answer(text: str) -> Optional[Tuple[bool, str]]:
+def read_answer(text: str) -> tuple[bool, str] | None:
     try:
         answer = json.loads(text)
     except (ValueError, RecursionError):
@@ -216,17 +215,20 @@ def explain_unknown(error: UnknownOutcomeError, arguments: Any) -> None:
     id, no = error.asked.id, error.asked.no
     is_plain = len(split_words(arguments.words)[0]) == len(arguments.words)
     own = [] if arguments.credentials is None else ["--as", arguments.credentials]
-    options = [*own, "--ask", "%d:%d" % (id, no), *([] if is_plain else ["--"])]
+    options = [*own, "--ask", f"{id}:{no}", *([] if is_plain else ["--"])]
     command = " ".join(shlex.quote(word) for word in ["kvclient.py", *options, arguments.servers, *arguments.words])
-    how = "The request may have been executed (id %d, no %d). This command returns its response, or executes it if it was not:" % (id, no)
-    print_error("%s\n%s\n  %s" % (error, how, command))
+    how = (
+        f"The request may have been executed (id {id}, no {no}). "
+        "This command returns its response, or executes it if it was not:"
+    )
+    print_error(f"{error}\n{how}\n  {command}")
 
 
 def complain(client: Client, timeout_ms: int) -> None:
     """Reports on a terminal why the command is still waiting."""
     trouble = client.trouble
     if trouble is not None and sys.stderr is not None and sys.stderr.isatty():
-        print_error("%s\nRetrying for up to %d ms in total." % (trouble, timeout_ms))
+        print_error(f"{trouble}\nRetrying for up to {timeout_ms} ms in total.")
 
 
 def ask(arguments: Any) -> int:
@@ -249,10 +251,10 @@ def ask(arguments: Any) -> int:
             explain_unknown(error, arguments)
             return UNKNOWN
         except DefiniteError as error:
-            print_error("%s\nThe request was not executed." % error)
+            print_error(f"{error}\nThe request was not executed.")
             return UNREACHABLE if error.code == "unreachable" else DEFINITE
         except ExecutedError as error:
-            print_error("%s\nThe request was executed." % error)
+            print_error(f"{error}\nThe request was executed.")
             return EXECUTED
         finally:
             progress.cancel()

@@ -1,4 +1,4 @@
-"""The paxosd client library and application SDK. Requires Python 3.8 or later and only the standard
+"""The paxosd client library and application SDK. Requires Python 3.15 or later and only the standard
 library.
 
     with Client("7001,7002,7003") as client:
@@ -29,7 +29,7 @@ def _find_package() -> None:
         "_paxosd", os.path.join(folder, "__init__.py"), submodule_search_locations=[folder]
     )
     if spec is None or spec.loader is None or not os.path.isdir(folder):
-        raise ImportError("%s needs the directory _paxosd next to it; copy both" % __file__)
+        raise ImportError(f"{__file__} needs the directory _paxosd next to it; copy both")
     package = importlib.util.module_from_spec(spec)
     sys.modules["_paxosd"] = package
     spec.loader.exec_module(package)
@@ -50,14 +50,13 @@ from _paxosd.errors import (  # noqa: E402
     ExecutedError,
     ProtocolError,
     RequestError,
-    RequestInfo,
     Session,
     UnknownOutcomeError,
     certainty_of,
     request_error,
 )
-from _paxosd.leader_finder import MAX_REDIRECTS, SESSION_OVER  # noqa: E402
 from _paxosd.handshake import UNREACHABLE  # noqa: E402
+from _paxosd.leader_finder import MAX_REDIRECTS, SESSION_OVER  # noqa: E402
 from _paxosd.messages import (  # noqa: E402
     APP_RESPONSE,
     CLIENT_APP,
@@ -84,7 +83,7 @@ from _paxosd.messages import (  # noqa: E402
 )
 from _paxosd.pending import FIRST_BACKOFF_MS, LONGEST_BACKOFF_MS, backoff_ms  # noqa: E402
 from _paxosd.requests import AppRequest  # noqa: E402
-from _paxosd.watch import News, WatchEvent  # noqa: E402
+from _paxosd.watch import WatchEvent  # noqa: E402
 
 __all__ = [
     "APP_RESPONSE",
@@ -116,11 +115,9 @@ __all__ = [
     "MAX_SAFE_INTEGER",
     "MAX_VALUE_COST",
     "NUMBER_WINDOW",
-    "News",
     "ProtocolError",
     "Received",
     "RequestError",
-    "RequestInfo",
     "SESSION_OVER",
     "Server",
     "Session",

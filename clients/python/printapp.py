@@ -20,11 +20,11 @@ options:
 
 
 def print_update(value: str, request: AppRequest) -> str:
-    line = "entry %d, client %d, request %d: %s\n" % (request.entry, request.id, request.no, to_json(value))
+    line = f"entry {request.entry}, client {request.id}, request {request.no}: {to_json(value)}\n"
     error = write(sys.stdout, line)
     if error is None:
         return value
-    write(sys.stderr, "printapp: cannot print entry %d: %s\n" % (request.entry, error.strerror))
+    write(sys.stderr, f"printapp: cannot print entry {request.entry}: {error.strerror}\n")
     end(1)
 
 

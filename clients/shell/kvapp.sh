@@ -90,10 +90,11 @@ look() {
   answer "$1" read
 }
 
-# Writes a snapshot with one key per line, in the format that all languages share.
+# Writes a snapshot with one key per line, in the format that all languages share. The lines are sorted, because
+# the nodes compare the bytes of their snapshots.
 save() {
   local key
-  for key in "${!values[@]}"; do printf '[%s,%s]\n' "${key#k}" "${values["$key"]}"; done >"$1"
+  for key in "${!values[@]}"; do printf '[%s,%s]\n' "${key#k}" "${values["$key"]}"; done | LC_ALL=C sort >"$1"
 }
 
 load() {

@@ -9,7 +9,7 @@
 # A request returns 0 or one of the exit codes of kvclient: $PAXOSD_DEFINITE, $PAXOSD_UNKNOWN,
 # $PAXOSD_UNREACHABLE or $PAXOSD_EXECUTED. Requests are synchronous; there is no pipelining.
 
-readonly PAXOSD_VERSION=1.1.0
+readonly PAXOSD_VERSION=2.0.0
 readonly PAXOSD_DEFINITE=3 PAXOSD_UNKNOWN=4 PAXOSD_UNREACHABLE=5 PAXOSD_EXECUTED=6
 
 # Options in milliseconds: the request timeout including all reconnections, the handshake timeout of one node,

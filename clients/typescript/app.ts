@@ -1,4 +1,5 @@
 import { quote } from './long-text.js';
+import { hash } from 'node:crypto';
 import type { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
 import { openSocket } from './access.js';
@@ -71,6 +72,11 @@ export interface AppState {
   save(path: string): void | Promise<void> | Promise<BackgroundSave | undefined>;
   /** Called at most once, before any value. The file may come from an earlier version of the application. */
   load(path: string): void | Promise<void>;
+  /**
+   * Returns text or bytes that are equal for equal states, given a file that `save` has completed. The nodes
+   * compare its hash instead of the file. After a background save, later values are handled while it is pending.
+   */
+  digest?(path: string): string | Uint8Array | Promise<string | Uint8Array>;
 }
 
 /**
@@ -443,13 +449,24 @@ async function saveOrLoad(
   try {
     if (state === undefined) throw new Error('the application has no save and load handlers');
     const result = await (save === '' ? state.load(load) : state.save(save));
-    if (save === '' || !isThenable(result?.written)) return encodeLine(done);
-    void result.written
-      .then(() => encodeLine(done), failed)
-      .then((line) => answers.add(line) ?? answers.flush());
+    if (save === '') return encodeLine(done);
+    const saved = async (): Promise<string> => encodeLine({ ...done, digest: await digestOf(state, save) });
+    if (!isThenable(result?.written)) return await saved();
+    void result.written.then(saved, failed).then((line) => answers.add(line) ?? answers.flush());
     return undefined;
   } catch (error) {
     return failed(error);
+  }
+}
+
+/** Returns the hash of the application's digest. It is empty if there is none, which does not fail the save. */
+async function digestOf(state: AppState, path: string): Promise<string> {
+  if (typeof state.digest !== 'function') return '';
+  try {
+    return hash('sha256', await state.digest(path));
+  } catch (cause) {
+    process.stderr.write(`${describe(new Error(`cannot compute the digest of ${path}`, { cause }))}\n`);
+    return '';
   }
 }
 
@@ -478,7 +495,7 @@ function answerLine(
   const type = MessageType.AppResponse;
   if (actions?.isEmpty === false) {
     const { later, call } = actions;
-    return encodeLine({ type, request: { id, no }, entry, value: answer, later, call });
+    return encodeLine({ type, request: { id, no }, entry, value: actions.fit(answer), later, call });
   }
   if (id === 0 || no === 0 || entry === 0 || answer === '') {
     return encodeLine({ type, request: { id, no }, entry, value: answer, read });

@@ -6,7 +6,7 @@ import {
   DefiniteError,
   parseErrorText,
   requestError,
-  type RequestInfo,
+  type Asked,
 } from './errors.js';
 import type { Certainty, UnknownOutcomeError } from './errors.js';
 import { LeaderFinder, SESSION_OVER } from './leader-finder.js';
@@ -194,11 +194,11 @@ export class Client {
   }
 
   /** Like `outcome`, for an id and number that the caller has stored. The value must be the original one. */
-  async askAgain(asked: RequestInfo, options: RequestOptions = {}): Promise<Answer> {
+  async askAgain(asked: Asked, options: RequestOptions = {}): Promise<Answer> {
     if (this.#closed) throw requestError('unknown', 'closed', 'the client was closed', asked);
     if (asked.entry !== undefined) return this.query(asked.entry, options);
     // A stored request may omit an empty value.
-    if (!isText((asked as Partial<RequestInfo>).value ?? '')) throw notText(asked.value);
+    if (!isText((asked as Partial<Asked>).value ?? '')) throw notText(asked.value);
     if (this.#session?.id !== asked.id) return this.#askInItsSession(asked, options);
     const known = this.#numbered.get(asked.no);
     if (known !== undefined) return this.#join(known, options);
@@ -229,7 +229,7 @@ export class Client {
     }
   }
 
-  async #askInItsSession(asked: RequestInfo, options: RequestOptions): Promise<Answer> {
+  async #askInItsSession(asked: Asked, options: RequestOptions): Promise<Answer> {
     const other = new Client({
       ...this.#options,
       servers: this.#servers.map(formatServer),

@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer';
 import { X509Certificate } from 'node:crypto';
 import { closeSync, constants, fstatSync, openSync, readFileSync, type Stats } from 'node:fs';
 import type { LookupFunction } from 'node:net';
@@ -34,9 +35,6 @@ const MAX_TICKETS = 64;
 
 /** Matches the tokens of roles that cannot write. */
 const READERS = /^pxt1\.(read|app)\./;
-
-/** The first two bytes of a UTF-16 file in hexadecimal: a byte-order mark or an ASCII character. */
-const UTF16_START = /^(fffe|feff|00(?!00)..|(?!00)..00)$/;
 
 interface Contents {
   readonly token: string;
@@ -190,8 +188,8 @@ export class ClientFile {
 
   /** Decodes UTF-8, removes a byte-order mark and trailing whitespace, and converts line endings to LF. */
   #decode(bytes: Buffer): string {
-    if (UTF16_START.test(bytes.toString('hex', 0, 2))) {
-      throw new RangeError(`${this.#path} is encoded as UTF-16; save it as UTF-8`);
+    if (!isUtf8(bytes)) {
+      throw new RangeError(`${this.#path} is not UTF-8 text; save it as UTF-8`);
     }
     const lines = new TextDecoder().decode(bytes).split(/\r\n?|\n/);
     return lines.map((line) => line.trimEnd()).join('\n');

@@ -7,7 +7,10 @@ import { encodeLine, MessageType, type Received } from './messages.js';
 export interface AppDatabase {
   /** Returns the stored token, or `''` if the database is empty. */
   token(): string | Promise<string>;
-  /** Replaces the stored token in the transaction, and begins one if none is open. Precedes every change. */
+  /**
+   * Replaces the stored token in the transaction, and begins one if none is open. Precedes every change, and
+   * the first read after one.
+   */
   store(token: string): unknown;
   /** Commits the transaction. Like `store`, it may return a promise. */
   commit(): unknown;
@@ -23,6 +26,7 @@ export class Transaction {
   readonly #database: AppDatabase;
   /** Undefined until the node has requested a commit. */
   #stored: string | undefined;
+  #follows_write = false;
 
   constructor(database: AppDatabase) {
     this.#database = database;
@@ -41,12 +45,16 @@ export class Transaction {
     if (commit !== '') {
       if (this.#stored !== undefined) await this.#check(entry);
       await this.#store(commit);
+      this.#follows_write = false;
       await this.#database.commit();
       return encodeLine({ type: MessageType.AppResponse, entry, commit });
     }
     this.requireCommits();
     // If the handler commits, the node does not recognize this token.
     if (!read) await this.#store(`open ${entry}`);
+    // The write may have committed its token and then changed more, so a rollback would not lose that token.
+    if (read && this.#follows_write) await this.#store(`read ${entry}`);
+    this.#follows_write = !read;
     const response = await apply();
     await this.#check(entry);
     return response;

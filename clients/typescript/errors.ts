@@ -66,7 +66,7 @@ export function parseErrorText(error: string): { code: string; text: string } {
 }
 
 /** The identity and value of a request, sufficient to retry it. `entry` is set for a query. */
-export interface RequestInfo {
+export interface Asked {
   /** The session id, or 0 if the request was never numbered. */
   readonly id: number;
   readonly no: number;
@@ -74,24 +74,16 @@ export interface RequestInfo {
   readonly entry?: number | undefined;
 }
 
-/** The original name of `RequestInfo`. */
-export type Asked = RequestInfo;
-
 /** A failed request. `code` comes from a node or is one of `LOCAL_CODES`. */
 export abstract class RequestError extends Error {
   abstract readonly certainty: Certainty;
   readonly code: string;
-  readonly asked: RequestInfo;
+  readonly asked: Asked;
 
-  constructor(code: string, text: string, asked: RequestInfo) {
+  constructor(code: string, text: string, asked: Asked) {
     super(text === '' ? code : `${code}: ${text}`);
     this.code = code;
     this.asked = asked;
-  }
-
-  /** An alias of `asked`. */
-  get requestInfo(): RequestInfo {
-    return this.asked;
   }
 }
 
@@ -121,7 +113,7 @@ export function requestError(
   certainty: Certainty,
   code: string,
   text: string,
-  asked: RequestInfo,
+  asked: Asked,
 ): DefiniteError | UnknownOutcomeError | ExecutedError {
   switch (certainty) {
     case 'definite':

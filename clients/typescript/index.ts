@@ -21,10 +21,9 @@ export {
   UnknownOutcomeError,
   type Asked,
   type Certainty,
-  type RequestInfo,
 } from './errors.js';
-export type { News, WatchEvent } from './watch.js';
-export { lookupApart, lookupInSubprocess } from './lookup.js';
+export type { WatchEvent } from './watch.js';
+export { lookupInSubprocess } from './lookup.js';
 export {
   AppError,
   readAppAddress,

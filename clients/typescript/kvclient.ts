@@ -2,7 +2,7 @@
 /** The key-value command: `kvclient SERVERS put KEY VALUE…` and `kvclient SERVERS get KEY`. */
 import { Command, CommanderError, InvalidArgumentError } from 'commander';
 import { Client, type ReadOptions } from './client.js';
-import { DefiniteError, ExecutedError, UnknownOutcomeError, type RequestInfo } from './errors.js';
+import { DefiniteError, ExecutedError, UnknownOutcomeError, type Asked } from './errors.js';
 import { decodeKvAnswer, encodeKvRequest, KvError, type KvRequest } from './kv.js';
 import { lookupInSubprocess } from './lookup.js';
 import { parseServers, withoutSecrets } from './messages.js';
@@ -143,7 +143,7 @@ function explain(error: unknown, servers: string, words: string[], options: Opti
   throw error;
 }
 
-function howToAsk(asked: RequestInfo, servers: string, words: string[], { as }: Options): string {
+function howToAsk(asked: Asked, servers: string, words: string[], { as }: Options): string {
   const isPlain = splitWords(words).words.length === words.length;
   const flags = [...(as === undefined ? [] : ['--as', as]), '--ask', `${asked.id}:${asked.no}`];
   const all = ['kvclient', ...flags, ...(isPlain ? [] : ['--']), servers, ...words];

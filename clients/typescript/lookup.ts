@@ -74,9 +74,6 @@ const KEPT_MS = 5000;
  */
 export const lookupInSubprocess: LookupFunction = share(lookElsewhere, KEPT_MS);
 
-/** The original name of `lookupInSubprocess`. */
-export const lookupApart: LookupFunction = lookupInSubprocess;
-
 /** Describes a connection failure, with one error for each address of the host name. */
 export function reasonOf(error: Error): string {
   if (!(error instanceof AggregateError)) return error.message;

@@ -1,4 +1,4 @@
-import { requestError, type RequestInfo, type Certainty } from './errors.js';
+import { requestError, type Asked, type Certainty } from './errors.js';
 import { LARGE_LENGTH } from './messages.js';
 import type { Timer } from './timer.js';
 
@@ -145,7 +145,7 @@ export class Pending {
   }
 
   /** The information needed to retry the request. */
-  get asked(): RequestInfo {
+  get asked(): Asked {
     return { id: this.id, no: this.no, value: this.value, entry: this.entry };
   }
 

@@ -1,4 +1,4 @@
-import { encodeLine, type Received } from './messages.js';
+import { encodeLine, isLoggable, MAX_VALUE_COST, type Received } from './messages.js';
 
 /** The metadata of a value that is passed to an application. */
 export interface AppRequest {
@@ -37,7 +37,9 @@ export interface TimedRequest extends AppRequest {
 
 /** A node rejects a response with more alarms and calls, or with a longer line. */
 const MAX_ACTIONS = 256;
-const MAX_ACTION_BYTES = lineLimit();
+/** The rest of the line is for the other fields, and for an error in place of the value. */
+const MAX_ACTION_BYTES = lineLimit() - 512;
+const ACTION_LIMIT = `one response can have at most ${MAX_ACTIONS} alarms and calls, of ${MAX_ACTION_BYTES} bytes together with its value`;
 
 /** Returns the node's line limit: PAXOS_MAX_LINE_BYTES if it is a positive integer, or else the default. */
 function lineLimit(): number {
@@ -78,6 +80,12 @@ export class PendingActions {
     return this.later.length + this.call.length === 0;
   }
 
+  /** Returns the response's value, or an error if it would make the node reject the alarms and calls. */
+  fit(value: string): string {
+    const bytes = this.#bytes + Buffer.byteLength(JSON.stringify(value));
+    return bytes > MAX_ACTION_BYTES ? `error: ${ACTION_LIMIT}` : value;
+  }
+
   /** Called when the response is sent. Later alarms and calls would be lost, so they throw. */
   close(): void {
     this.#isOpen = false;
@@ -96,11 +104,14 @@ export class PendingActions {
   }
 
   #add<Action extends Alarm | Call>(actions: Action[], action: Action): void {
+    if (!isLoggable(action.value)) {
+      throw new ActionLimitError(
+        `the value of an alarm or call can have a size of at most ${MAX_VALUE_COST}`,
+      );
+    }
     const bytes = this.#bytes + Buffer.byteLength(encodeLine(action));
     if (this.later.length + this.call.length === MAX_ACTIONS || bytes > MAX_ACTION_BYTES) {
-      throw new ActionLimitError(
-        `one response can have at most ${MAX_ACTIONS} alarms and calls, of ${MAX_ACTION_BYTES} bytes in total`,
-      );
+      throw new ActionLimitError(ACTION_LIMIT);
     }
     this.#bytes = bytes;
     actions.push(action);

@@ -22,14 +22,8 @@ export interface WatchEvent {
   readonly entry: number;
 }
 
-/** The original name of `WatchEvent`. */
-export type News = WatchEvent;
-
 /** A node is pinged after this much idle time. */
 const QUIET_MS = 15_000;
-
-/** Polling interval for a node of an older release, which responds only once. */
-const POLL_MS = 1000;
 
 /**
  * The client has seen an entry that this log lacks: the cluster was replaced or restored from an older
@@ -68,12 +62,10 @@ export class WatchStream {
   #error: DefiniteError | undefined;
   #closed = false;
   #connection: Connection | undefined;
-  /** The timer for the ping timeout, the next ping, the next poll or the reconnection. */
+  /** The timer for the ping timeout, the next ping or the reconnection. */
   #timer: Timer | undefined;
   /** The timeout for the first result. */
   #deadline: Timer;
-  /** Whether a poll of a node of an older release is scheduled. */
-  #isPollDue = false;
   #turn = 0;
   #attempts = 0;
   /** The target of the last redirect. */
@@ -158,18 +150,14 @@ export class WatchStream {
   }
 
   #take(message: Received): void {
-    if (!isPong(message)) this.#record(message);
-    else if (!this.#isPollDue) this.#expectLife();
-  }
-
-  #record(message: Received): void {
     this.#expectLife();
+    if (isPong(message)) return;
     const { type, entry, value, read, watch } = message;
     if (type === MessageType.ClientResponse && read) {
+      if (!watch) return this.#refused('malformed', 'the node does not support watches; upgrade it');
       this.#attempts = 0;
       this.#failures.clear();
       this.#deliver({ value, entry });
-      if (!watch) this.#pollLater();
     } else if (type === MessageType.ClientRedirect) {
       const target = readRedirect(message);
       if (target.kind === 'redirected') this.#named = target.leader;
@@ -180,29 +168,16 @@ export class WatchStream {
     }
   }
 
-  #pollLater(): void {
-    this.#timer = this.#replaceTimer(POLL_MS, () => {
-      this.#ask();
-      this.#expectLife();
-    });
-    this.#isPollDue = true;
-  }
-
   /** Schedules a ping for when the connection has been idle. */
   #expectLife(): void {
     const { greeting_ms } = this.#options;
-    this.#timer = this.#replaceTimer(QUIET_MS, () => {
+    this.#timer?.stop();
+    this.#timer = new Timer(QUIET_MS, () => {
       this.#connection?.send(PING);
       this.#timer = new Timer(greeting_ms, () =>
         this.#leave(UNREACHABLE, `no response for ${greeting_ms} ms`),
       );
     });
-  }
-
-  #replaceTimer(delay_ms: number, callback: () => void): Timer {
-    this.#timer?.stop();
-    this.#isPollDue = false;
-    return new Timer(delay_ms, callback);
   }
 
   #deliver(news: WatchEvent): void {
@@ -230,7 +205,8 @@ export class WatchStream {
     this.#connection.drop();
     this.#connection = undefined;
     const wait_ms = backoff_ms(this.#attempts - this.#options.servers.length - 1);
-    this.#timer = this.#replaceTimer(wait_ms, () => this.#connect());
+    this.#timer?.stop();
+    this.#timer = new Timer(wait_ms, () => this.#connect());
   }
 }
 

@@ -12,7 +12,6 @@ services:
       PAXOSD_FRONT: 127.0.0.1:8090=8000 # the proxy is on port 8090, the program on 8000
       PAXOSD_HEALTH_URL: / # the program is restarted if this path fails
       PAXOSD_FRONT_MODE: http
-      PAXOSD_FRONT_RETRY: reads # a write is never repeated
       PAXOSD_FRONT_TRUST: 127.0.0.1 # the gateway
       PAXOSD_AUTO_INIT: 'true'
       PAXOSD_HTTP: 0.0.0.0:8001

@@ -4,10 +4,11 @@ kind: ConfigMap
 metadata:
   name: notes
 data:
+  # The program's own variable. Other pods must not reach its port.
+  NOTES_ADDRESS: 127.0.0.1
   PAXOSD_KEEP: /data/
   PAXOSD_FRONT: '[::]:8090=8000'
   PAXOSD_FRONT_MODE: http
-  PAXOSD_FRONT_RETRY: reads
   PAXOSD_JOIN: notes-0.notes-nodes:7001,notes-1.notes-nodes:7001,notes-2.notes-nodes:7001
   PAXOSD_AUTO_INIT: 'true'
   PAXOSD_LISTEN: '[::]:7001'

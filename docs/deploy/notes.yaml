@@ -13,10 +13,8 @@ run: python3 notes.py 8000 data/notes.db
 # A SQLite database, or the directory with all data of the program.
 keep: /srv/notes/data/
 front: 0.0.0.0:8090=8000
-# HTTP mode passes on client addresses, and holds requests during a switchover. For other protocols, omit this
-# setting and the next two.
+# HTTP mode passes on client addresses, and holds requests during a switchover. For other protocols, use tcp
+# and omit the next setting.
 front-mode: http
-# After a crash, repeat only reads. A repeated PUT or DELETE could undo another client's write.
-front-retry: reads
 # The load balancer, whose X-Forwarded-For header is trusted. Omit it if there is none.
 front-trust: 10.0.0.9

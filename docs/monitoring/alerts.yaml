@@ -76,11 +76,21 @@ groups:
         for: 1m
         labels: { severity: critical, code: app-diverged }
         annotations:
-          summary: The application on {{ $labels.instance }} has diverged from the leader's.
+          summary: The application on {{ $labels.instance }} has diverged from that of another node.
           description: >-
-            The versions differ or the application is nondeterministic, so clients would get different responses after a
-            failover. Install the same version everywhere and restart this node. "paxosd status" names the first entry that
-            differs.
+            Its state or a response differs, and no repair has succeeded yet, so this node may be unable to take over.
+            "paxosd status" names the entry, the table and the remedy: docs/reference/audits.md#when-a-state-differs
+
+      # Even an idle cluster is audited daily. The rule is silent unless a running node has passed an audit.
+      - alert: PaxosdAuditOverdue
+        expr: time() - max by (job) (paxosd_audit_equal_timestamp_seconds > 0) > 2 * 86400
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: No audit has found the states of {{ $labels.job }} equal for {{ $value | humanizeDuration }}.
+          description: >-
+            The states may have diverged. The line "States" of "paxosd status" gives the reason, and "paxosd audit" compares
+            them now.
 
       - alert: PaxosdVersionCannotAnswer
         expr: max by (job) (paxosd_application_waits and on (job, instance) paxosd_is_leader == 1) == 1
@@ -132,7 +142,7 @@ groups:
             before the first start.
 
       - alert: PaxosdProgramFails
-        # The starts that "paxosd drill" causes do not count. Releases up to 0.7.0 lack that metric.
+        # The starts that "paxosd drill" causes do not count.
         expr: >-
           sum by (job) (increase(paxosd_kept_starts_total[10m]) - increase(paxosd_kept_drill_crashes_total[10m])
           or increase(paxosd_kept_starts_total[10m])) > 5

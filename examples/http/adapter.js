@@ -8,6 +8,7 @@
  */
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
+import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { Agent, request as ask } from 'node:http';
@@ -36,6 +37,13 @@ const ANSWERED = [
  */
 const agent = new Agent({ keepAlive: true, maxSockets: 1, timeout: 1000 });
 
+/**
+ * The service's port is below the ephemeral range. The kernel could assign an ephemeral port to another socket
+ * before the service listens, and the adapter would then send its requests to that socket.
+ */
+const FIRST_PORT = 10_000;
+const PORTS = 2_000;
+
 /** The time limit for the service to start listening. */
 const START_MS = 30_000;
 
@@ -55,12 +63,33 @@ function readArguments() {
   return process.exit(2);
 }
 
+/**
+ * Returns a free port. The adapter keeps the UDP port of the same number, so that another adapter on this
+ * machine cannot choose it while the service is starting.
+ */
+async function reservePort() {
+  const offset = Math.floor(Math.random() * PORTS);
+  for (let i = 0; i < PORTS; i++) {
+    const port = FIRST_PORT + ((offset + i) % PORTS);
+    const reservation = createSocket('udp4').unref();
+    try {
+      await once(reservation.bind(port, HOST), 'listening');
+      const probe = createServer().listen(port, HOST);
+      await once(probe, 'listening');
+      await once(probe.close(), 'close');
+      return port;
+    } catch {
+      reservation.close();
+    }
+  }
+  throw new Error(
+    `cannot start the service: no port from ${FIRST_PORT} to ${FIRST_PORT + PORTS - 1} is free`,
+  );
+}
+
 /** Starts the service and resolves with its port once it is listening. */
 async function start() {
-  const finder = createServer().listen(0, HOST);
-  await once(finder, 'listening');
-  const { port } = /** @type {import('node:net').AddressInfo} */ (finder.address());
-  await new Promise((resolve) => finder.close(resolve));
+  const port = await reservePort();
   const service = spawn(file, args, { stdio: 'inherit', env: { ...process.env, PORT: String(port) } });
   /** @param {string} how */
   const leave = (how) => {

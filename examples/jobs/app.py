@@ -7,13 +7,14 @@ The response texts are replicated state and must not change.
 import inspect
 import json
 from collections import OrderedDict
+from collections import OrderedDict as OrderedDictOf
+from collections.abc import Callable, Iterable, Mapping
 from itertools import islice
-from typing import Any, Callable, Dict, Iterable, List, Mapping, Optional
-from typing import OrderedDict as OrderedDictOf
+from typing import Any
 
 from paxosd_client import AppError, AppRequest, run_app
 
-Job = Dict[str, Any]
+Job = dict[str, Any]
 
 MAX_JOB_LENGTH = 100_000  # store larger input in a file and pass its name
 MAX_NAME_LENGTH = 200
@@ -28,13 +29,13 @@ aside: OrderedDictOf[int, Job] = OrderedDict()
 planned: OrderedDictOf[int, Job] = OrderedDict()
 
 
-def put(job: str, limit: int = 3, at_ms: int = 0) -> Dict[str, int]:
+def put(job: str, limit: int = 3, at_ms: int = 0) -> dict[str, int]:
     """Adds a job that is available immediately or from `at_ms`. After `limit` failed attempts it is set
     aside.
     """
     global last_id
     if len(job) > MAX_JOB_LENGTH:
-        raise AppError("a job is a text of at most %d characters" % MAX_JOB_LENGTH)
+        raise AppError(f"a job is a text of at most {MAX_JOB_LENGTH} characters")
     last_id += 1
     jobs = planned if at_ms > now.time_ms else waiting
     jobs[last_id] = {"id": last_id, "job": job, "limit": limit, "attempt": 0, "failures": 0, "reason": ""}
@@ -43,7 +44,7 @@ def put(job: str, limit: int = 3, at_ms: int = 0) -> Dict[str, int]:
     return {"id": last_id}
 
 
-def take(worker: str = "", lease_ms: int = 10_000) -> Optional[Job]:
+def take(worker: str = "", lease_ms: int = 10_000) -> Job | None:
     """Assigns the oldest waiting job. Returns None if there is none."""
     if not waiting:
         return None
@@ -85,20 +86,20 @@ def give_up(id: int, attempt: int, count: int) -> None:
 def retry(id: int) -> None:
     """Requeues a job that was set aside and resets its failure count."""
     if id not in aside:
-        raise AppError("job %d isn't set aside" % id)
+        raise AppError(f"job {id} isn't set aside")
     waiting[id] = {**aside.pop(id), "failures": 0}
 
 
 def drop(id: int) -> None:
     """Deletes a job that is not running."""
     if not any(jobs.pop(id, None) for jobs in (waiting, planned, aside)):
-        raise AppError("job %d neither waits nor is set aside" % id)
+        raise AppError(f"job {id} neither waits nor is set aside")
 
 
-def look() -> Dict[str, Any]:
+def look() -> dict[str, Any]:
     """Returns the state of the queue, including the oldest jobs that were set aside."""
 
-    def members(jobs: Iterable[Job], *names: str) -> List[Job]:
+    def members(jobs: Iterable[Job], *names: str) -> list[Job]:
         return [{name: job[name] for name in names} for job in jobs]
 
     return {
@@ -114,7 +115,7 @@ def look() -> Dict[str, Any]:
 def current(id: int, attempt: int) -> Job:
     """Returns the job if this attempt is still the current one."""
     if id not in taken or taken[id]["attempt"] != attempt:
-        raise AppError("attempt %d at job %d is over" % (attempt, id))
+        raise AppError(f"attempt {attempt} at job {id} is over")
     return taken[id]
 
 
@@ -169,7 +170,7 @@ def load(path: str) -> None:
     global last_id
     with open(path) as file:
         last_id, *saved = json.load(file)
-    for jobs, those in zip((waiting, taken, aside, planned), saved):
+    for jobs, those in zip((waiting, taken, aside, planned), saved, strict=False):
         jobs.clear()
         jobs.update((job["id"], job) for job in those)
 

@@ -11,8 +11,9 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, Callable, Dict, List, Optional
+from typing import Any
 
 from paxosd_client import Client, RequestError, UnknownOutcomeError
 
@@ -22,7 +23,7 @@ class Refused(Exception):
 
 
 def complain(of: object) -> None:
-    print("jobs.py: %s" % of, file=sys.stderr, flush=True)
+    print(f"jobs.py: {of}", file=sys.stderr, flush=True)
 
 
 class Queue:
@@ -32,7 +33,7 @@ class Queue:
         self.client = client
 
     def __getattr__(self, op: str) -> Callable[..., Any]:
-        def ask(timeout_ms: Optional[float] = None, **more: Any) -> Any:
+        def ask(timeout_ms: float | None = None, **more: Any) -> Any:
             send = self.client.read if op == "look" else self.client.request
             try:
                 answer = send(json.dumps({"op": op, **more}), timeout_ms=timeout_ms)
@@ -50,10 +51,10 @@ class Queue:
 class Worker:
     """Runs jobs one at a time."""
 
-    def __init__(self, queue: Queue, command: List[str], lease_ms: int) -> None:
+    def __init__(self, queue: Queue, command: list[str], lease_ms: int) -> None:
         self.queue, self.command, self.lease_s = queue, command, lease_ms / 1000
-        self.name = "%s, pid %d" % (os.uname().nodename, os.getpid())
-        self.process: Optional[subprocess.Popen[bytes]] = None
+        self.name = f"{os.uname().nodename}, pid {os.getpid()}"
+        self.process: subprocess.Popen[bytes] | None = None
         self.stopping = self.idle = False
 
     def work(self, drain: bool) -> None:
@@ -83,7 +84,7 @@ class Worker:
         mine = {"id": job["id"], "attempt": job["attempt"]}
         try:
             code = self.run(job, mine, seen)
-            reason = "ended with %d" % code if code else None
+            reason = f"ended with {code}" if code else None
         except OSError as error:
             reason = str(error)
         if reason is None:
@@ -91,11 +92,11 @@ class Worker:
         elif self.stopping:
             self.queue.give_back(**mine)
         else:
-            complain("job %d %s" % (job["id"], reason))
+            complain(f"job {job['id']} {reason}")
             self.queue.fail(**mine, reason=reason)
         return True
 
-    def run(self, job: Dict[str, Any], mine: Dict[str, int], seen: float) -> int:
+    def run(self, job: dict[str, Any], mine: dict[str, int], seen: float) -> int:
         """Runs the command to completion while renewing the lease."""
         env = {**os.environ, "JOB_ID": str(job["id"]), "JOB_ATTEMPT": str(job["attempt"])}
         with tempfile.TemporaryFile() as text:
@@ -153,14 +154,14 @@ def read_arguments() -> Any:
     put.add_argument("texts", nargs="+", metavar="TEXT")
     commands.add_parser("look", help="show waiting, running and failed jobs")
     for name in ("retry", "drop"):
-        commands.add_parser(name, help="%s a job that was set aside" % name).add_argument("id", type=int)
+        commands.add_parser(name, help=f"{name} a job that was set aside").add_argument("id", type=int)
     work = commands.add_parser("work", help="run COMMAND for each job, with its text on stdin and its id in $JOB_ID")
     work.add_argument("--drain", action="store_true", help="exit when no job is waiting or running, even if some are scheduled")
     work.add_argument("--lease-ms", type=int, default=10_000, metavar="N", help="lease duration of a job")
     work.add_argument("command", nargs="+", metavar="COMMAND", help="the command, after --")
     given = parser.parse_args()
     if given.do == "work" and shutil.which(given.command[0]) is None:
-        parser.error("command not found: %s" % given.command[0])  # before it makes any job fail
+        parser.error(f"command not found: {given.command[0]}")  # before it makes any job fail
     return given
 
 
@@ -187,4 +188,4 @@ if __name__ == "__main__":
     try:
         main()
     except (Refused, RequestError, ValueError) as error:
-        sys.exit("jobs.py: %s" % error)
+        sys.exit(f"jobs.py: {error}")

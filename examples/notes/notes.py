@@ -27,7 +27,7 @@ PAGE = """<!doctype html>
 """
 
 
-def connect() -> "closing[sqlite3.Connection]":
+def connect() -> closing[sqlite3.Connection]:
     return closing(sqlite3.connect(DATABASE))
 
 

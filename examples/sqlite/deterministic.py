@@ -5,13 +5,10 @@ The error texts are responses, which are replicated state, and must not change.
 
 import json
 import sqlite3
-import sys
+from collections.abc import Iterable, Sequence
 from contextlib import closing
 from functools import partial
-from typing import Any, Iterable, List, NoReturn, Optional, Sequence, Tuple
-
-if sys.version_info < (3, 11):
-    raise ImportError("Python 3.11 is required to distinguish a full disk from an invalid statement")
+from typing import Any, NoReturn
 
 # Functions that depend on randomness, the clock, the SQLite version or the history of this process.
 NONDETERMINISTIC = (
@@ -62,19 +59,19 @@ class Connection(sqlite3.Connection):
         super().__init__(path, isolation_level=None, cached_statements=0)
         self.setlimit(sqlite3.SQLITE_LIMIT_LENGTH, MAX_CELL_BYTES)
         self.closed_tables = {own_table, *INNER_TABLES}
-        self.reason: Optional[str] = None
-        self.steps: Optional[int] = None  # None unless a client's statement is running
+        self.reason: str | None = None
+        self.steps: int | None = None  # None unless a client's statement is running
         self.size = 0
         self.clean = sqlite3.connect(":memory:")
         known = {name for (name,) in self.execute("select name from pragma_function_list")}
         for name in known.intersection(NONDETERMINISTIC):
-            self.create_function(name, -1, partial(self.refuse, "%s isn't the same on every node" % name))
+            self.create_function(name, -1, partial(self.refuse, f"{name} isn't the same on every node"))
         for name in known.intersection(DATES):
             self.create_function(name, -1, partial(self.date, name), deterministic=True)
         self.set_authorizer(self.authorize)
         self.set_progress_handler(self.count, STEPS_AT_A_TIME)
 
-    def guarded(self, statements: Iterable[Tuple[str, Sequence[Any]]]) -> List[Any]:
+    def guarded(self, statements: Iterable[tuple[str, Sequence[Any]]]) -> list[Any]:
         """Executes statements and returns, for each, its rows by column name or its number of changes."""
         self.reason, self.steps, self.size = None, 0, 0
         try:
@@ -99,7 +96,7 @@ class Connection(sqlite3.Connection):
         names = [column[0] for column in found.description]
         rows, size_of_names = [], len(json.dumps(names))
         for row in found:
-            rows.append(dict(zip(names, row)))
+            rows.append(dict(zip(names, row, strict=True)))
             self.size += size_of_names + sum(len(cell) for cell in row if isinstance(cell, (str, bytes)))
             if self.size > MAX_ANSWER_BYTES:
                 raise Refused("it finds more than 1 MiB: ask for less")
@@ -112,21 +109,24 @@ class Connection(sqlite3.Connection):
     def date(self, name: str, *args: Any) -> Any:
         time = args[1:] if name == "strftime" else args
         if not time or CLOCKS.intersection(str(arg).lower() for arg in args):
-            self.refuse("%s without a given time, or in a time zone, isn't the same on every node" % name)
-        return self.clean.execute("select %s(%s)" % (name, ",".join("?" * len(args))), args).fetchone()[0]
+            self.refuse(f"{name} without a given time, or in a time zone, isn't the same on every node")
+        return self.clean.execute(f"select {name}({','.join('?' * len(args))})", args).fetchone()[0]
 
     def authorize(
-        self, action: int, first: Optional[str], second: Optional[str], database: Optional[str], _: Optional[str]
+        self, action: int, first: str | None, second: str | None, database: str | None, _: str | None
     ) -> int:
         if self.steps is None:
             return sqlite3.SQLITE_OK
         closed = self.closed_tables.intersection((first, second))
-        if closed:
-            self.reason = "%s is not for guests" % closed.pop()
+        if action == sqlite3.SQLITE_ANALYZE:
+            # A rollback leaves the statistics in memory, where they affect the order of rows until a restart.
+            self.reason = "ANALYZE isn't possible here"
+        elif closed:
+            self.reason = f"{closed.pop()} is not for guests"
         elif database == "temp":
             self.reason = "temporary tables aren't possible here"  # they are lost at a restart
         elif action in ACTIONS and first not in HARMLESS_PRAGMAS:
-            self.reason = "%s isn't possible here" % ACTIONS[action]
+            self.reason = f"{ACTIONS[action]} isn't possible here"
         return sqlite3.SQLITE_OK if self.reason is None else sqlite3.SQLITE_DENY
 
     def count(self) -> int:

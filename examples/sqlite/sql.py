@@ -7,19 +7,18 @@ import argparse
 import json
 import re
 import sys
-from typing import List, Union
 
 from paxosd_client import Answer, Client, RequestError, UnknownOutcomeError
 
 
-def number_or_text(word: str) -> Union[int, str]:
+def number_or_text(word: str) -> int | str:
     """Converts an argument to an integer, unless that would drop leading zeros or overflow a SQLite
     integer.
     """
     return int(word) if re.fullmatch("0|-?[1-9][0-9]{0,17}", word) else word
 
 
-def ask(client: Client, sql: str, arguments: List[Union[int, str]]) -> Answer:
+def ask(client: Client, sql: str, arguments: list[int | str]) -> Answer:
     value = json.dumps([sql, *arguments])
     if re.match(r"\s*(select|values|explain)\b", sql, re.IGNORECASE):
         return client.read(value)
@@ -48,4 +47,4 @@ if __name__ == "__main__":
     try:
         main()
     except (RequestError, ValueError) as error:
-        sys.exit("sql.py: %s" % error)
+        sys.exit(f"sql.py: {error}")

@@ -8,8 +8,9 @@ texts are replicated state and must not change.
 import json
 import sqlite3
 import sys
+from collections.abc import Callable
 from contextlib import closing
-from typing import Any, Callable, List
+from typing import Any
 
 from deterministic import Connection, Refused
 from paxosd_client import MAX_VALUE_COST, AppError, AppRequest, Database, run_app, value_cost
@@ -27,7 +28,7 @@ class Transaction:
     """
 
     def __init__(self) -> None:
-        self.values: List[str] = []
+        self.values: list[str] = []
         self.stored = ""
 
     def token(self) -> str:

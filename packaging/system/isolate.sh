@@ -27,7 +27,7 @@ hide_variables() {
 # exec_isolated PROGRAM ARGUMENT...: replaces the shell with a program that uses only the bundled libraries.
 exec_isolated() {
   hide_variables
-  set -- "$paxosd_system/lib/paxosd" --inhibit-cache --library-path "/paxosd/lib/paxosd/runtime/lib:$paxosd_system/lib" "$@"
+  set -- "$paxosd_system/lib/paxosd" --inhibit-cache --library-path "$paxosd_system/lib" "$@"
   # Process 1 inherits every orphan and must reap it, which Node.js cannot do. tini also forwards signals and the exit code.
   if [ $$ = 1 ]; then set -- "$paxosd_system/bin/tini" -- "$@"; fi
   exec "$@"

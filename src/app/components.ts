@@ -3,6 +3,7 @@
  * simulator both create this class, and differ only in the `AppEnvironment` and in the application's process.
  *
  *     Versions            upgrades and orderly stops
+ *     Audits              compares the application's state with those of the other members, and repairs it
  *     Comparison          compares a follower's responses with those of the leader
  *     ResponseRecorder    records the digests of the leader's responses
  *     ReadGuard           holds back the reads of a node that returns to the active version
@@ -18,15 +19,19 @@ import { peerAddress } from '../cluster/endpoint/listening.js';
 import type { AppReport } from '../cluster/members/peer-state.js';
 import type { Time } from '../common/time.js';
 import { isBehind, target } from '../core/liveness/catchup.js';
+import { runsActiveVersion } from '../core/state/versions.js';
 import type { AgentIndex, Entry } from '../core/types/ids.js';
 import { textOf } from '../core/types/value.js';
 import type { ApplicationMetadata } from '../journal/application-metadata.js';
 import type { Journal } from '../journal/journal.js';
 import type { hasAnswered, queryDigests, queryResponse } from '../net/agents/queries.js';
 import type { LocalEndpoint } from '../net/common/hosts.js';
+import { Audits } from './audit/audits.js';
+import type { FileInspector } from './audit/parts.js';
 import type { CallsOptions } from './calls/calls.js';
 import { logSource } from './log-source.js';
 import { lacksApplication, replacementCondition } from './runtime/app-summary.js';
+import { ChildApplication } from './runtime/child-application.js';
 import type { Dispatcher } from './runtime/dispatcher.js';
 import { Comparison } from './runtime/divergence/comparison.js';
 import { ResponseRecorder } from './runtime/divergence/response-recorder.js';
@@ -34,6 +39,7 @@ import type { Divergence } from './runtime/divergence/standby.js';
 import { Scheduler, type SchedulerOptions } from './scheduler.js';
 import type { AppSource } from './stream/app-stream.js';
 import type { NodeSnapshots } from '../cluster/snapshots/node-snapshots.js';
+import { Differences } from './upgrade/differences.js';
 import { ReadGuard } from './upgrade/read-guard.js';
 import { Skips } from './upgrade/skips.js';
 import type { UnansweredIndex } from './upgrade/unanswered-index.js';
@@ -72,6 +78,7 @@ export interface AppEnvironment {
   /** This node's resolved listen address. */
   readonly here: LocalEndpoint;
   readonly queries: PeerQueries;
+  readonly inspector: FileInspector;
   /** Makes one attempt of an outbound call. If undefined, `Calls` starts the command or requests the URL. */
   readonly runCall: CallsOptions['run'];
   readonly watchProgress: VersionsOptions['watchProgress'];
@@ -87,6 +94,8 @@ export class AppComponents {
   readonly comparison: Comparison;
   readonly versions: Versions;
   readonly skips: Skips;
+  /** Undefined unless the node starts a user's application. */
+  readonly audits: Audits | undefined;
 
   constructor(recovered: RecoveredApp, neighbours: AppNeighbours, environment: AppEnvironment) {
     const { state, record } = recovered;
@@ -108,11 +117,37 @@ export class AppComponents {
     this.comparison = this.#newComparison();
     this.versions = this.#newVersions();
     this.skips = this.#newSkips();
+    this.audits = this.#newAudits();
+  }
+
+  #newAudits(): Audits | undefined {
+    const { application, snapshots } = this.#recovered;
+    if (!(application instanceof ChildApplication) || !application.consumer.has_versions) return undefined;
+    const audits = new Audits({
+      ...this.#recovered,
+      ...this.#neighbours,
+      ...this.#environment,
+      application,
+      isUpgrading: () => this.versions.is_busy,
+      copy: (least, from) => snapshots.copy(least, from),
+      recordResponses: () => this.#recorder.recordUpTo(Infinity),
+      propose: (change) => this.versions.propose(change),
+    });
+    application.auditor = audits;
+    snapshots.audits = audits;
+    return audits;
+  }
+
+  /** Implements `paxosd rewrite`, for a new version or for a state in doubt. */
+  rewrite(entry: Entry): ReturnType<Versions['rewrite']> {
+    const is_active = runsActiveVersion(this.#recovered.state);
+    return (is_active ? (this.audits ?? this.versions) : this.versions).rewrite(entry);
   }
 
   #newComparison(): Comparison {
     const { state, application, record, snapshots } = this.#recovered;
     const { time, here, queries } = this.#environment;
+    const is_audited = application.consumer.has_versions && application.is_everywhere;
     return new Comparison({
       state,
       here,
@@ -123,12 +158,12 @@ export class AppComponents {
       query: queries.queryDigests,
       recorder: this.#recorder,
       verifies_entries: application.consumer.verifies_entries,
-      newestSnapshotEntry: () => snapshots.newest,
+      newestSnapshotEntry: is_audited ? undefined : () => snapshots.newest,
     });
   }
 
   #newVersions(): Versions {
-    const { state, application, snapshots, unanswered_index, log } = this.#recovered;
+    const { state, application, snapshots, unanswered_index, note, log } = this.#recovered;
     const { time, randomHex, watchProgress } = this.#environment;
     return new Versions({
       ...this.#neighbours,
@@ -140,9 +175,13 @@ export class AppComponents {
       log,
       randomHex,
       watchProgress,
+      differences: new Differences(state.learner, note, log),
       read_guard: this.read_guard,
       pollTime: () => this.scheduler.time.poll(),
       explain: (entry) => this.#explain(entry),
+      beforeBorrowing: async () => {
+        if (application.is_everywhere) await note.keep({ has_borrowed: true });
+      },
       fetchDigests: (member, end) => this.comparison.fetchDigests(member, end),
     });
   }
@@ -157,7 +196,7 @@ export class AppComponents {
   }
 
   #newSkips(): Skips {
-    const { state, application, record } = this.#recovered;
+    const { state, application, record, journal } = this.#recovered;
     const { driver, peers } = this.#neighbours;
     const { time, randomHex, here, queries } = this.#environment;
     return new Skips({
@@ -168,6 +207,8 @@ export class AppComponents {
       driver,
       randomHex,
       sent_responses: record,
+      frontier: () => this.versions.unanswered_from,
+      read: async (entry) => (await journal.read(entry)).decree,
       hasProcessed: async (member, entry) => {
         const peer = peerAddress(state, here, member);
         return peer && queries.hasAnswered(here, peer, entry);
@@ -187,11 +228,11 @@ export class AppComponents {
       this.#neighbours.driver,
       () => (isBehind(state) ? target(state) : state.learner.committed),
       state.learner,
-      () => state.proposer.term?.next ?? state.acceptor.length,
       {
         snapshotOffer: (isUsable) => this.#snapshotOffer(isUsable),
         ownSnapshots: () => snapshots.kept,
         awaitsName: () => this.versions.awaits_name,
+        describeSkippable: (entry) => this.skips.describeSkippable(entry),
       },
     );
   }
@@ -209,19 +250,24 @@ export class AppComponents {
 
   /** Call once the core has started. */
   start(): void {
-    const { application } = this.#recovered;
+    const { application, note } = this.#recovered;
+    if (note.needs_app === true) this.#neighbours.driver.dispatch({ type: 'app-required' });
     this.#neighbours.driver.dispatch({ type: 'app-version', version: application.version });
     application.start();
     this.comparison.start();
     this.versions.start();
+    this.audits?.start();
   }
 
   /** Ends the application and the periodic work. Resolves when the recorded digests are durable. */
   async stop(): Promise<void> {
+    // The application's exit ends a save that an audit waits for.
+    const audits_stopped = this.audits?.stop();
     try {
       await this.#recovered.application.end();
     } finally {
       this.versions.stop();
+      await audits_stopped;
       await this.comparison.stop();
     }
   }
@@ -250,6 +296,7 @@ export class AppComponents {
     this.#recorder.soon();
     this.scheduler.poll();
     this.versions.handled();
+    this.audits?.handled();
   }
 
   /** Call after each greeting from a member. */
@@ -257,16 +304,30 @@ export class AppComponents {
     // The clock of a node whose votes do not count must not affect the cluster time.
     const is_refused = this.#neighbours.peers.peerState(from).refusal !== undefined;
     if (!is_refused) this.scheduler.time.onGreeting(from, report);
+    if (!is_refused) this.versions.differences.merge(report.differences);
     this.versions.onGreeting(from);
-    // The greeting may show that no version will be named, so that the application need not wait.
+    if (!is_refused) this.audits?.onGreeting(from);
     const { state, application } = this.#recovered;
+    if (report.needs_app === true && !is_refused) application.recordPresence();
+    // The greeting may show that no version will be named, so that the application need not wait.
     const is_unnamed = state.learner.active_version === undefined && application.version !== undefined;
     if (is_unnamed && !this.versions.awaits_name) application.wake();
   }
 
   /** The application's part of this node's greetings. */
   get report(): AppReport {
-    return { ...this.versions.app_report, ...this.scheduler.time.greeting };
+    const { state, application, note } = this.#recovered;
+    const { config, learner, clients } = state;
+    const needs_app =
+      note.needs_app === true && config.echoes !== true && learner.active_version === undefined;
+    const has_external_app = !application.is_child && clients.answers.app === 'attached';
+    return {
+      ...this.versions.app_report,
+      ...this.scheduler.time.greeting,
+      ...(needs_app && { needs_app }),
+      ...(has_external_app && { has_external_app }),
+      ...(this.audits && { audit: this.audits.report }),
+    };
   }
 
   /**

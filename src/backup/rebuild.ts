@@ -186,8 +186,7 @@ export async function rebuild(
     if (made.next < known) throw new Error(`entry ${made.next} is missing in ${best.directory}`);
     for (const decree of accepted) await copyEntry(made, decree, sources);
     await made.finish(freshRound(sources, accepted));
-    // The application's own files may contain later entries, whose numbers the new cluster uses again.
-    await (await ApplicationMetadata.open(disk, made.part)).begin(made.next, 'foreign');
+    await writeApplicationMetadata(made, sources);
     if (has_key) await writeKeyMarker(made.part);
     if (note !== undefined) await writeBackupNote(made.part, note);
     await made.publish();
@@ -196,6 +195,24 @@ export async function rebuild(
   } catch (error) {
     throw await made.discard(error);
   }
+}
+
+/** Carries over what the sources have recorded about the application. A backup has no such record. */
+async function writeApplicationMetadata(
+  made: NewDirectory,
+  sources: readonly RecoverySource[],
+): Promise<void> {
+  const old = await Promise.all(sources.map(({ directory }) => ApplicationMetadata.open(disk, directory)));
+  const [blocked] = old
+    .flatMap((one) => one.blocked ?? [])
+    .sort((a, b) => b.at - a.at || b.versions.length - a.versions.length);
+  const metadata = await ApplicationMetadata.open(disk, made.part);
+  const known = old.flatMap((one) => one.needs_app ?? []);
+  // One source that lacks the record may have entries that the others never received.
+  const is_known = known.includes(true) || known.length === old.length;
+  await metadata.keep({ blocked, needs_app: is_known ? known.includes(true) : undefined });
+  // The application's own files may contain later entries, whose numbers the new cluster uses again.
+  await metadata.begin(made.next, 'foreign');
 }
 
 /** Takes over the verified objects of a download, so that `copySnapshotFiles` finds none missing. */

@@ -1,92 +1,141 @@
+/**
+ * Replays a backup against an application before it is deployed.
+ *
+ * The first run executes the log beside the current version, whose responses it is compared with. It saves its
+ * state halfway and at the end. The second run repeats each half as another node would: at a later time, from
+ * a snapshot, with other commit points, and with a crash. It must give the same responses and states.
+ *
+ * Two versions may store the same data differently, so a difference between their states is only reported.
+ */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { join, resolve as absolutePath } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { wasExecuted } from '../core/safety/learner.js';
 import { isObsolete } from '../core/types/app-version.js';
-import { NO_REQUEST } from '../core/types/decree.js';
-import { clientId, entry as entryOf, type Entry } from '../core/types/ids.js';
-import { MessageType } from '../core/types/message.js';
+import { entry as entryOf, type Entry } from '../core/types/ids.js';
 import { textOf } from '../core/types/value.js';
-import { describeError } from '../common/errors.js';
 import { disk } from '../journal/storage.js';
-import { AppProcess, type AppProcessCallbacks } from '../app/runtime/runner/app-process.js';
 import type { Log } from '../common/logging.js';
 import type { LoadFile } from '../snapshots/load-file.js';
-import type { AppSource } from '../app/stream/app-stream.js';
-import type { AppProblem } from '../app/stream/app-problem.js';
-import { Committer, EMPTY_DATABASE } from '../app/stream/committer.js';
 import { differenceAt } from '../app/runtime/divergence/response-check.js';
 import { AppProgram } from '../app/runtime/runner/app-program.js';
 import type { Comparisons } from '../app/runtime/divergence/standby.js';
 import { appPath, entryOfName, nodePath, readNodePart } from '../snapshots/files.js';
+import {
+  compareStates,
+  type IntactFingerprint,
+  type StateComparison,
+} from '../snapshots/fingerprint/comparison.js';
 import { removeOnSignal } from './cleanup-on-signal.js';
-import { SnapshotRoundTrip, type RoundTripResult } from './snapshot-round-trip.js';
+import { Replay, type ReplayOptions, type SavedState } from './replay.js';
+import { SnapshotRoundTrip, type Mismatch } from './snapshot-round-trip.js';
 import type { RecoverySource } from './recovery-source.js';
 import { temporaryDirectory } from '../common/utilities.js';
 
 /** The most entries by which one application may run ahead of the other. */
 const MAX_LEAD_ENTRIES = 4096;
 
-/** A short timeout for responses must leave time for the start of an interpreter or a virtual machine. */
-const MIN_STEP_TIMEOUT_MS = 10_000;
+/** The pause between the runs, in which a clock with a resolution of one second advances. */
+const CLOCK_STEP_MS = 1100;
 
-const USED_DATABASE = 'the replay starts at entry 0, but its database is not empty. Run it where it has none';
+/** The second run commits after every entry, unless that would take more flushes than this in one half. */
+const MAX_COMMITS = 1000;
+
+/** Limits the transaction that is open at the crash. */
+const MAX_LOST_ENTRIES = 1000;
 
 export interface RehearsalOptions {
   readonly backup: RecoverySource;
-  /** The commands of the new and the current version. */
+  /** The commands of the new and the current version. Without the latter, the new one is only run twice. */
   readonly app: string;
-  readonly against: string;
+  readonly against?: string;
   /** The timeout for one response. */
   readonly timeout_ms: number;
   readonly log: Log;
 }
 
+/** How the second run of the new version compares with its first. */
+export interface SecondRun {
+  /** The entry of the snapshot that it loaded halfway. Absent if the application does not save snapshots. */
+  readonly at?: Entry;
+  /** Whether it committed a database at other entries, and was restarted. */
+  readonly has_database: boolean;
+  /** The first response that differs. */
+  readonly first?: Mismatch & { readonly asked?: string | undefined };
+  /** The worse result of the two halves, and the entry at which that half ended. Present with `at`. */
+  readonly states?: StateComparison & { readonly entry: Entry };
+}
+
 export interface Rehearsal extends Comparisons {
   /** The entry of the snapshot from which both versions started, or 0 without one. */
   readonly from: Entry;
-  /** Absent if the new version does not save snapshots. */
-  readonly round_trip?: RoundTripResult & { readonly asked?: string | undefined };
+  /** Compares the final states of the two versions, if both have saved theirs. */
+  readonly versions?: StateComparison;
+  readonly second_run?: SecondRun;
 }
 
-/**
- * Replays the requests of a backup against two local applications, and compares their responses. Rejects if
- * either fails to finish.
- */
+/** What all processes of a rehearsal share. */
+interface Plan extends Pick<
+  ReplayOptions,
+  'program' | 'backup' | 'began_ms' | 'timeout_ms' | 'log' | 'state'
+> {
+  readonly from: Entry;
+  readonly last: Entry;
+  readonly directory: string;
+  readonly round_trip: SnapshotRoundTrip;
+}
+
+/** The entries from the snapshot `state` to below `end`, and the state that the first run had after them. */
+interface Half {
+  readonly state: LoadFile;
+  readonly end: Entry;
+  readonly expected: IntactFingerprint;
+}
+
+/** Rejects if an application fails to finish. */
 export async function rehearse(options: RehearsalOptions): Promise<Rehearsal> {
-  const { backup, app, against, log } = options;
+  const { backup, app, against, timeout_ms, log } = options;
   const state = await stateIn(backup);
   const from = state?.entry ?? entryOf(0);
-  const last = lastRequest(backup, from);
+  const last = lastRequest(backup, from, backup.state.learner.committed);
   if (last === undefined) return { from, compared: 0, different: 0 };
-  const programs = [
-    new AppProgram({ command: against, flag: '--against', log }, () => undefined),
-    new AppProgram({ command: app, log }, () => undefined),
-  ] as const;
-  for (const program of programs) await program.check();
+  const current =
+    against === undefined
+      ? undefined
+      : new AppProgram({ command: against, flag: '--against', log }, () => undefined);
+  const program = new AppProgram({ command: app, log }, () => undefined);
+  await current?.check();
+  await program.check();
   const answers = new Answers(from);
+  const round_trip = new SnapshotRoundTrip(from, last, state?.time_ms);
   const directory = await mkdtemp(absolutePath(temporaryDirectory(), 'paxosd-rehearse-'));
   const cancelCleanup = removeOnSignal(directory);
-  const round_trip_check = new SnapshotRoundTrip(join(directory, 'state'), from, last, state);
-  try {
-    await run(programs, options, { state, last, answers, round_trip_check });
-  } finally {
+  const plan = {
+    program,
+    backup,
+    began_ms: Date.now(),
+    timeout_ms,
+    log,
+    state,
+    from,
+    last,
+    directory,
+    round_trip,
+  };
+  const found = await runTwice(plan, current, answers).finally(async () => {
     await rm(directory, { recursive: true, force: true });
     cancelCleanup();
-  }
-  const requestAt = async (entry: Entry): Promise<string | undefined> => {
-    const [stored] = await backup.read(entry, { entries: 1, bytes: 1 });
-    return stored && textOf(stored.decree.value);
-  };
+  });
   const { compared, different, first } = answers;
-  const { found } = round_trip_check;
-  const round_trip = found?.first ? { ...found, asked: await requestAt(found.first.entry) } : found;
-  const result = { from, compared, different, ...(round_trip && { round_trip }) };
+  const result = { from, compared, different, ...found };
   if (first === undefined) return result;
-  const request = await requestAt(first.entry);
-  return {
-    ...result,
-    first: { ...differenceAt(first.entry, first.now), asked: request, told: first.before },
-  };
+  const asked = await requestAt(backup, first.entry);
+  return { ...result, first: { ...differenceAt(first.entry, first.now), asked, told: first.before } };
+}
+
+async function requestAt(backup: RecoverySource, entry: Entry): Promise<string | undefined> {
+  const [stored] = await backup.read(entry, { entries: 1, bytes: 1 });
+  return stored && textOf(stored.decree.value);
 }
 
 /**
@@ -110,9 +159,9 @@ export async function stateIn({
   return { entry: entryOfName(name), file: absolutePath(appPath(directory, name)), time_ms, open };
 }
 
-/** Returns the last executed entry at or after `from`, if any. */
-function lastRequest({ state: { learner } }: RecoverySource, from: Entry): Entry | undefined {
-  for (let entry = learner.committed - 1; entry >= from; entry--) {
+/** Returns the last executed entry from `from` to below `end`, if any. */
+function lastRequest({ state: { learner } }: RecoverySource, from: Entry, end: Entry): Entry | undefined {
+  for (let entry = end - 1; entry >= from; entry--) {
     if (wasExecuted(learner, entryOf(entry))) return entryOf(entry);
   }
   return undefined;
@@ -145,202 +194,136 @@ class Answers {
   }
 }
 
-interface Part {
-  readonly state: LoadFile | undefined;
-  readonly last: Entry;
-  readonly answers: Answers;
-  readonly round_trip_check: SnapshotRoundTrip;
+async function runTwice(
+  plan: Plan,
+  current: AppProgram | undefined,
+  answers: Answers,
+): Promise<Pick<Rehearsal, 'versions' | 'second_run'>> {
+  const { backup, last, round_trip } = plan;
+  const { saved, current_state, has_database } = await runFirst(plan, current, answers);
+  // The current version has been compared with every response, and there is no state to compare.
+  if (saved === undefined && current !== undefined) return {};
+  const clock_step = sleep(CLOCK_STEP_MS);
+  const finish = async (more?: Pick<SecondRun, 'at' | 'states'>): Promise<SecondRun> => {
+    const { first } = round_trip;
+    return {
+      has_database,
+      ...more,
+      ...(first && { first: { ...first, asked: await requestAt(backup, first.entry) } }),
+    };
+  };
+  if (saved === undefined) {
+    await clock_step;
+    const onAnswer = round_trip.compare.bind(round_trip);
+    await Replay.run({ ...plan, onAnswer }, (replay) => replay.executeThrough(last));
+    return { second_run: await finish() };
+  }
+  const { initial, halfway, final } = saved;
+  const final_state = await consume(final);
+  const first_half = { state: initial, end: halfway.entry, expected: await halfway.fingerprint() };
+  const state = { entry: halfway.entry, file: halfway.file, open: halfway.open, time_ms: round_trip.time_ms };
+  await clock_step;
+  const earlier = await repeat(plan, first_half);
+  const later = await repeat(plan, { state, end: final.entry, expected: final_state });
+  const states = earlier.outcome === 'different' || later.outcome === 'equal' ? earlier : later;
+  const versions = current_state && { versions: compareStates(current_state, final_state) };
+  return { ...versions, second_run: await finish({ at: halfway.entry, states }) };
 }
 
-interface ProcessPart {
-  readonly program: AppProgram;
-  readonly source: AppSource;
-  readonly state: LoadFile | undefined;
-  readonly take: (entry: Entry, answer: string) => void;
-  readonly fail: (error: Error) => void;
-  /** Called when the application requests the log. */
-  readonly onAttached?: () => void;
+interface FirstRun {
+  readonly has_database: boolean;
+  /** Undefined if the new version does not save snapshots. */
+  readonly saved:
+    | { readonly initial: LoadFile; readonly halfway: SavedState; readonly final: SavedState }
+    | undefined;
+  readonly current_state: IntactFingerprint | undefined;
 }
 
-function newProcess(
-  { program, source, state, take, fail, onAttached = () => undefined }: ProcessPart,
-  { timeout_ms: hang_ms, log }: Pick<RehearsalOptions, 'timeout_ms' | 'log'>,
-): AppProcess {
-  const { command } = program;
-  if (command === undefined) throw new Error('a rehearsal needs commands');
-  const { flag = '--app' } = command;
-  let timer: NodeJS.Timeout | undefined;
-  // A rehearsal never resumes, so it writes no checkpoints. Commits only keep the transaction small.
-  const committer = new Committer({
-    resumed: undefined,
-    isUseful: () => false,
-    write: () => Promise.resolve(undefined),
-    wake: () => process.wake(),
-    now_ms: () => performance.now(),
-  });
-  const process: AppProcess = new AppProcess({
-    command,
-    log,
-    timing: { hang_ms, step_timeout_ms: Math.max(hang_ms, MIN_STEP_TIMEOUT_MS) },
-    source,
-    // An application with its own database must load the snapshot too.
-    chooseState: () => Promise.resolve(state),
-    resume: (token) =>
-      state === undefined && token !== EMPTY_DATABASE
-        ? Promise.reject(new Error(USED_DATABASE))
-        : Promise.resolve({ state, committer }),
-    callbacks: {
-      ...NO_CLIENTS,
-      onAttached,
-      // No other timeout covers saving and loading.
-      onBusy: (busy) => {
-        clearTimeout(timer);
-        const hang = (): void =>
-          fail(
-            new Error(
-              `${flag}: the application was still ${process.status.busy ?? 'busy with'} its snapshot after ${hang_ms} ms`,
-            ),
-          );
-        if (busy) timer = setTimeout(hang, hang_ms);
-      },
-      onDetached: () => clearTimeout(timer),
-      onAnswer: (entry, answer) => {
-        committer.poll();
-        take(entry, textOf(answer));
-      },
-      onAnswerTooLarge: (entry) => take(entry, 'a response that exceeds the size limit'),
-      onProblem: (problem) => {
-        // A slow step is only a warning. If it reaches its timeout, an exit follows.
-        if (['answer-too-large', 'stalled', 'never-connected'].includes(problem.kind)) return;
-        fail(new Error(`${flag}: ${describeProblem(problem, process.status.last_end)}`));
-      },
+async function runFirst(plan: Plan, program: AppProgram | undefined, answers: Answers): Promise<FirstRun> {
+  const { last, directory, round_trip } = plan;
+  const next: Replay = new Replay({
+    ...plan,
+    ...(program && { ceiling: () => answers.done[0] + MAX_LEAD_ENTRIES }),
+    onRead: (batch) => round_trip.pass(batch),
+    onAnswer: (entry, answer) => {
+      round_trip.keep(entry, answer);
+      if (current === undefined) answers.compared++;
+      else answers.take(1, entry, answer);
+      current?.wake();
     },
   });
-  return process;
-}
-
-/** Runs both versions to the last entry, then a new process of the new version from its halfway snapshot. */
-async function run(
-  programs: readonly [AppProgram, AppProgram],
-  options: RehearsalOptions,
-  { state, last, answers, round_trip_check }: Part,
-): Promise<void> {
-  const { backup } = options;
-  const began_ms = Date.now();
-  await runUntilDone((resolve, fail) => {
-    const begin = (no: 0 | 1): AppProcess => {
-      const other = no === 0 ? 1 : 0;
-      const committed = (): Entry => entryOf(Math.min(last + 1, answers.done[other] + MAX_LEAD_ENTRIES));
-      const source = sourceOf(backup, committed, began_ms);
-      const take = (entry: Entry, answer: string): void => {
-        answers.take(no, entry, answer);
-        if (no === 1) round_trip_check.keep(entry, answer);
-        processes[other].wake();
-        poll();
-      };
-      const part = { program: programs[no], source, state, take, fail };
-      if (no === 0) return newProcess(part, options);
-      return newProcess(
-        { ...part, ...savingHalfway(part, round_trip_check, () => processes[1], poll) },
-        options,
-      );
-    };
-    const poll = (): void => {
-      if (Math.min(...answers.done) > last && !round_trip_check.is_saving) resolve();
-    };
-    const processes = [begin(0), begin(1)] as const;
-    return processes;
-  });
-  const { state: saved } = round_trip_check;
-  if (saved === undefined) return;
-  await runUntilDone((resolve, fail) => {
-    const take = (entry: Entry, answer: string): void => {
-      round_trip_check.compare(entry, answer);
-      if (entry === last) resolve();
-    };
-    const source = sourceOf(backup, () => entryOf(last + 1), began_ms);
-    return [newProcess({ program: programs[1], source, state: saved, take, fail }, options)];
-  });
-}
-
-/** Returns the hooks that make an application save a snapshot halfway, if it supports snapshots. */
-function savingHalfway(
-  { source, fail }: Pick<ProcessPart, 'source' | 'fail'>,
-  round_trip_check: SnapshotRoundTrip,
-  process: () => AppProcess,
-  onSaved: () => void,
-): Pick<ProcessPart, 'source' | 'onAttached'> {
-  const read: AppSource['read'] = async (first, limit) => {
-    const batch = await source.read(first, limit);
-    round_trip_check.pass(batch);
-    return batch;
-  };
-  const onAttached = (): void => {
-    if (!process().status.saves) return;
-    round_trip_check
-      .save((entry, file) => process().save(entry, file))
-      .then(onSaved, (error: unknown) => {
-        // `onProblem` reports an exit in more detail.
-        if (process().status.state === 'connected') {
-          fail(new Error(`--app: cannot save a snapshot halfway through the log: ${describeError(error)}`));
-        }
-      });
-  };
-  return { source: { ...source, read }, onAttached };
-}
-
-/** Runs processes until `resolve` or `fail` is called, then stops them. */
-async function runUntilDone(
-  begin: (resolve: () => void, fail: (error: Error) => void) => readonly AppProcess[],
-): Promise<void> {
-  let processes: readonly AppProcess[] = [];
-  const over = new Promise<void>((resolve, reject) => {
-    processes = begin(resolve, reject);
-  });
+  const current =
+    program &&
+    new Replay({
+      ...plan,
+      program,
+      ceiling: () => answers.done[1] + MAX_LEAD_ENTRIES,
+      onAnswer: (entry, answer) => {
+        answers.take(0, entry, answer);
+        next.wake();
+      },
+    });
   try {
-    for (const process of processes) process.start();
-    await over;
+    const [, saved] = await Promise.all([
+      current?.start().then(() => current.executeThrough(last)),
+      next.start().then(() => executeAndSave(next, plan)),
+    ]);
+    // The new version may be the fix for a `save` that fails.
+    const current_state =
+      saved !== undefined && current?.saves === true
+        ? await current
+            .save(saved.final.entry, join(directory, 'current'))
+            .then(consume)
+            .catch(() => undefined)
+        : undefined;
+    return { has_database: next.has_database, saved, current_state };
   } finally {
-    await Promise.all(processes.map((process) => process.stop()));
+    await Promise.all([current?.stop(), next.stop()]);
   }
 }
 
-/** `end` describes the application's last exit. */
-function describeProblem({ kind, text, entry }: AppProblem, end: string): string {
-  if (kind !== 'exited') return text;
-  return `the program ${end}${entry === undefined ? '' : ` while processing entry ${entry.toLocaleString('en')}`}`;
+async function executeAndSave(replay: Replay, plan: Plan): Promise<FirstRun['saved']> {
+  const { state, from, last, directory, round_trip } = plan;
+  if (!replay.saves) {
+    await replay.executeThrough(last);
+    return undefined;
+  }
+  const file = join(directory, 'initial');
+  const initial = state ?? { entry: from, file, open: (await replay.save(from, file)).open };
+  // The later entries overlap a save in the background, which must not include them.
+  const [halfway] = await Promise.all([
+    replay.save(round_trip.at, join(directory, 'halfway')),
+    replay.executeThrough(last),
+  ]);
+  return { initial, halfway, final: await replay.save(entryOf(last + 1), join(directory, 'final')) };
 }
 
-/** Presents the log of a backup as a node presents its log to the application. */
-function sourceOf(backup: RecoverySource, committed: () => Entry, began_ms: number): AppSource {
-  const { learner } = backup.state;
-  // The log may predate the cluster time. Both versions must still receive the same time.
-  const time_ms = learner.time?.now_ms ?? began_ms;
-  return {
-    time: { logged: learner.time ?? { began_ms, now_ms: began_ms }, time_ms, problem: undefined },
-    committed,
-    first: () => learner.first,
-    isExecuted: (entry) => wasExecuted(learner, entry),
-    isRemembered: () => true,
-    read: (first, limit) => backup.read(first, limit),
-    readLines: () => Promise.reject(new Error('only a node has readers of its log')),
-  };
+/** Returns the fingerprint of a snapshot, and frees its space. */
+async function consume({ file, fingerprint }: SavedState): Promise<IntactFingerprint> {
+  const result = await fingerprint();
+  await rm(file);
+  return result;
 }
 
-/** The session id for an application that opens a session. */
-const SESSION = clientId(1);
-
-/** A rehearsal has no clients and no reads. */
-const NO_CLIENTS: Omit<AppProcessCallbacks, 'onAnswer' | 'onAnswerTooLarge' | 'onProblem'> = {
-  onAttached: () => undefined,
-  onDetached: () => undefined,
-  onReadAnswered: () => undefined,
-  onClientEnded: () => undefined,
-  onClientClosed: () => undefined,
-  onClientMessage: (connection, { type }) => {
-    // An application may open a session like a client.
-    if (type === MessageType.ClientConnectRequest) {
-      connection.send({ type: MessageType.ClientConn, request: { ...NO_REQUEST, id: SESSION } });
-    } else connection.refuse('not-allowed', 'requests are not accepted during a rehearsal', NO_REQUEST);
-  },
-};
+/** Runs one half of the second run. */
+async function repeat(plan: Plan, { state, end, expected }: Half): Promise<NonNullable<SecondRun['states']>> {
+  const { backup, directory, round_trip } = plan;
+  const last = lastRequest(backup, state.entry, end);
+  if (last === undefined) return { outcome: 'equal', entry: end };
+  const stride = Math.ceil((end - state.entry) / MAX_COMMITS);
+  const commitsAt = (entry: Entry): boolean => entry % stride === 0;
+  const last_commit = Math.max(Math.ceil((state.entry + last) / 2), last - MAX_LOST_ENTRIES);
+  const options = { ...plan, state, is_repeated: true, onAnswer: round_trip.compare.bind(round_trip) };
+  const save = (replay: Replay): Promise<SavedState> => replay.save(end, join(directory, `repeated-${end}`));
+  const untilCrash = (entry: Entry): boolean =>
+    entry === last_commit || (entry < last_commit && commitsAt(entry));
+  const result = await Replay.run({ ...options, commitsAt: untilCrash }, async (replay) => {
+    await replay.executeThrough(last);
+    return replay.has_database ? replay : save(replay);
+  });
+  const saved =
+    result instanceof Replay
+      ? await Replay.run({ ...options, commitsAt, predecessor: result }, save)
+      : result;
+  return { ...compareStates(expected, await consume(saved)), entry: end };
+}

@@ -1,92 +1,61 @@
 import { entry as entryOf, type Entry } from '../core/types/ids.js';
-import type { PendingAction } from '../core/types/pending-action.js';
 import { systemEntryOf } from '../core/types/system-entry.js';
 import type { StoredEntry } from '../core/types/record.js';
-import type { LoadFile } from '../snapshots/load-file.js';
-import { differenceAt, type Difference } from '../app/runtime/divergence/response-check.js';
-
-/** The result of saving an application's state and loading it into a new process. */
-export interface RoundTripResult {
-  /** The snapshot covers the entries below this one. */
-  readonly at: Entry;
-  /** The first entry to which the new process responds differently, if any. */
-  readonly first?: Mismatch;
-}
+import { differenceAt } from '../app/runtime/divergence/response-check.js';
 
 export interface Mismatch {
   readonly entry: Entry;
-  readonly without: string;
+  /** The response of the first run. It is retained only for the entries from `SnapshotRoundTrip.at` on. */
+  readonly without: string | undefined;
   readonly answer: string;
 }
 
-/** Limits the responses that are held in memory until the new process produces its own. */
-const MAX_COMPARED_ENTRIES = 100_000;
+/** Limits the responses that are held in memory until the second run produces its own. */
+const MAX_RETAINED_RESPONSES = 100_000;
 
 /**
- * Takes a snapshot halfway through the log, and compares the responses of a process that loads it with those
- * of the original process.
+ * Chooses the entry of a snapshot halfway through the log, and compares the responses of a second run, which
+ * loads that snapshot, with those of the first.
  */
 export class SnapshotRoundTrip {
   /** The snapshot covers the entries below this one. */
   readonly at: Entry;
-  /** The responses of the original process. */
-  readonly #answers = new Map<Entry, Difference>();
-  #time_ms: number | undefined;
-  #open: readonly PendingAction[] | undefined;
-  #first: Mismatch | undefined;
-  is_saving = false;
+  /** The cluster time of the snapshot. */
+  time_ms: number | undefined;
+  /** The first entry to which the second run has responded differently, if any. */
+  first: Mismatch | undefined;
+  readonly #from: Entry;
+  /** The responses of the first run: all as digests, and those from `at` on as text. */
+  readonly #digests: Uint32Array;
+  readonly #answers = new Map<Entry, string>();
 
-  /**
-   * `state` is the snapshot from which the application started, and `last` is the last entry that it
-   * executes.
-   */
-  constructor(
-    private readonly file: string,
-    from: Entry,
-    last: Entry,
-    state: LoadFile | undefined,
-  ) {
-    this.at = entryOf(Math.max(Math.ceil((from + last) / 2), last + 1 - MAX_COMPARED_ENTRIES));
-    this.#time_ms = state?.time_ms;
+  /** The application executes the entries `from` to `last`, and starts at the cluster time `time_ms`. */
+  constructor(from: Entry, last: Entry, time_ms?: number) {
+    this.at = entryOf(Math.max(Math.ceil((from + last) / 2), last + 1 - MAX_RETAINED_RESPONSES));
+    this.time_ms = time_ms;
+    this.#from = from;
+    this.#digests = new Uint32Array(last + 1 - from);
   }
 
-  /** Tracks the cluster time in the entries that the application receives next. */
+  /** Tracks the cluster time in the entries that the first run receives next. */
   pass(batch: readonly StoredEntry[]): void {
     for (const { entry, decree } of batch) {
       const { time_ms = 0 } = (entry < this.at && systemEntryOf(decree)) || {};
-      if (time_ms > (this.#time_ms ?? 0)) this.#time_ms = time_ms;
+      if (time_ms > (this.time_ms ?? 0)) this.time_ms = time_ms;
     }
   }
 
-  /** `save` makes the application write its snapshot to a file. */
-  async save(save: (entry: Entry, file: string) => Promise<readonly PendingAction[]>): Promise<void> {
-    this.is_saving = true;
-    this.#open = await save(this.at, this.file);
-    this.is_saving = false;
+  /** Records a response of the first run. */
+  keep(entry: Entry, response: string): void {
+    const { digest, answer } = differenceAt(entry, response);
+    this.#digests[entry - this.#from] = digest;
+    if (entry >= this.at) this.#answers.set(entry, answer);
   }
 
-  /** The snapshot for the new process, or undefined if none was saved. */
-  get state(): LoadFile | undefined {
-    const { at: entry, file } = this;
-    return this.#open && { entry, file, time_ms: this.#time_ms, open: this.#open };
-  }
-
-  /** Records a response of the original process. */
-  keep(entry: Entry, answer: string): void {
-    if (entry >= this.at) this.#answers.set(entry, differenceAt(entry, answer));
-  }
-
-  /** Checks a response of the new process. */
-  compare(entry: Entry, answer: string): void {
-    const before = this.#answers.get(entry);
-    const now = differenceAt(entry, answer);
-    if (before !== undefined && before.digest !== now.digest) {
-      this.#first ??= { entry, without: before.answer, answer: now.answer };
-    }
-  }
-
-  /** Undefined if the application does not save snapshots. */
-  get found(): RoundTripResult | undefined {
-    return this.#open && { at: this.at, ...(this.#first && { first: this.#first }) };
+  /** Checks a response of the second run. */
+  compare(entry: Entry, response: string): void {
+    const { digest, answer } = differenceAt(entry, response);
+    if (this.#digests[entry - this.#from] === digest >>> 0) return;
+    this.first ??= { entry, without: this.#answers.get(entry), answer };
   }
 }

@@ -26,6 +26,7 @@ import { addReplay } from '../../tools/replay/cli.js';
 import { addSetup } from './setup/command.js';
 import { addRestart } from './setup/remote/commands.js';
 import { addStart } from './commands/start.js';
+import { addAudit } from './commands/audit.js';
 import { addStatus } from './commands/status.js';
 import { addMoveProgram } from './commands/move-program.js';
 import { addTransferLeader } from './commands/transfer-leader.js';
@@ -43,6 +44,7 @@ function addAllCommands(program: Command): void {
   addCluster(program);
   addStatus(program);
   addMembers(program);
+  addAudit(program);
   addMemberChanges(program);
   addTransferLeader(program);
   addMoveProgram(program);

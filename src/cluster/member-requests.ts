@@ -35,11 +35,13 @@ import type { Members } from './members/members.js';
 import type { Peers } from './members/peers.js';
 import { pairText, type MemberList } from './members/member-list.js';
 import { acceptsMemberChange, type AgentOptions } from '../options/options.js';
-import { withoutArguments } from '../process/command-arguments.js';
+import { withoutArguments } from '../common/command-arguments.js';
+import { withoutQuotedValues } from '../common/quoted-values.js';
+import { holds } from '../keys/roles.js';
 import { list } from '../common/english-list.js';
 import type { CommandTimeout } from './members/command-timeout.js';
 import { phaseOf } from './program/program-phase.js';
-import { FORCE_ADVICE, whyTooOldForCrash } from './program/node/switchover.js';
+import { FORCE_ADVICE } from './program/node/switchover.js';
 
 type Requester = Pick<ClientConnection, 'send' | 'close' | 'is_local' | 'remote'> &
   Partial<Pick<ClientConnection, 'role'>>;
@@ -52,13 +54,22 @@ export interface Rewritten {
   readonly different: number;
 }
 
+/** Result of `skip`. `discarded` says what the entry is, unless it was already skipped. */
+export interface Skipped {
+  readonly entry: Entry;
+  readonly discarded?: string;
+}
+
 /**
- * Operator commands that concern one log entry. Each resolves to an error message if it is refused, or to
+ * Operator commands that concern the application. Each resolves to an error message if it is refused, or to
  * undefined if leadership has moved.
  */
 export interface EntryDecisions {
+  /** Runs an audit, and resolves to the result of each member. It is never refused. */
+  audit(): Promise<object>;
   rewrite(entry: Entry): Promise<Rewritten | string | undefined>;
-  skip(entry: Entry): Promise<{ readonly entry: Entry } | CommandTimeout | string | undefined>;
+  accept(version: string): { readonly version: string } | string;
+  skip(entry: Entry, accepts_loss: boolean): Promise<Skipped | CommandTimeout | string | undefined>;
 }
 
 export interface MemberRequestsOptions {
@@ -78,6 +89,7 @@ export interface MemberRequestsOptions {
   readonly before?: readonly Predecessor[] | undefined;
   /** The volume ids with which `--auto-init` created the cluster, if this node took part. */
   readonly founders?: readonly string[] | undefined;
+  readonly nonce?: string | undefined;
 }
 
 /** Describes a node's log for programs that copy it. */
@@ -268,14 +280,26 @@ export class MemberRequests {
   #parseCommand(verb: string, words: readonly string[]): (() => Promise<Outcome>) | undefined {
     const [first = '', second = '', ...rest] = words;
     if (rest.length > 0) return undefined;
-    if ((verb === 'rewrite' || verb === 'skip') && second === '' && isEntry(first)) {
-      return () => this.#options.decisions[verb](entry(Number(first))).then(decided);
-    }
+    const decision = this.#parseDecision(verb, first, second);
+    if (decision !== undefined) return decision;
     if (verb === 'move-program' && second === '') return () => this.#move(first, 'move');
     if (verb === 'force-move-program' && second === '') return () => this.#move(first, 'force');
     if (verb === 'crash-program' && first !== '' && second === '') return () => this.#crash(first);
     if (verb === 'transfer-leader' && second === '') return () => this.#transfer(first);
     return this.#parseMembershipCommand(verb, first, second);
+  }
+
+  #parseDecision(verb: string, first: string, second: string): (() => Promise<Outcome>) | undefined {
+    const { decisions } = this.#options;
+    if (verb === 'audit' && first === '' && second === '') return () => decisions.audit().then(decided);
+    if (verb === 'accept-version' && first !== '' && second === '') {
+      return () => Promise.resolve(decided(decisions.accept(first)));
+    }
+    if (!isEntry(first)) return undefined;
+    const at = entry(Number(first));
+    if (verb === 'rewrite' && second === '') return () => decisions.rewrite(at).then(decided);
+    const is_skip = verb === 'skip' && (second === '' || second === 'accept-loss');
+    return is_skip ? () => decisions.skip(at, second !== '').then(decided) : undefined;
   }
 
   #parseMembershipCommand(verb: string, first: string, second: string): (() => Promise<Outcome>) | undefined {
@@ -324,8 +348,7 @@ export class MemberRequests {
     const { members, replication } = this.#options;
     const member = this.#memberNamed(name);
     if (member === undefined) return { ok: false, text: members.changes.unknown(name) };
-    const too_old = whyTooOldForCrash(members.list().members);
-    return too_old === undefined ? replication.crash(member.id) : { ok: false, text: too_old };
+    return replication.crash(member.id);
   }
 
   async #transfer(name: string): Promise<Outcome> {
@@ -368,7 +391,7 @@ export class MemberRequests {
 
   /** Returns the initial configuration of a new member: its ID and the membership. */
   #joinInfo(address: Address): Outcome {
-    const { state, peers, before } = this.#options;
+    const { state, peers, before, nonce } = this.#options;
     const { membership } = state.learner;
     const name = formatAddress(address);
     const member = this.#memberNamed(name);
@@ -383,7 +406,7 @@ export class MemberRequests {
       return { ok: false, text };
     }
     const { agents, cluster } = state.config;
-    const origin = { agents: agents.map(formatAddress), cluster, before };
+    const origin = { agents: agents.map(formatAddress), cluster, nonce, before };
     return { ok: true, answer: { id: member.id, ...origin, membership: writeMembership(membership) } };
   }
 
@@ -430,11 +453,11 @@ export function respond(
   { request, entry: asked, members }: MembersRequest,
   answer: object,
 ): void {
-  const json = JSON.stringify(answer);
-  // A node without a key has no roles.
-  const { role } = requester;
+  // Without a key there are no roles, and every client may read the log.
+  const may_read_log = requester.role === undefined || holds(requester.role, 'app');
+  const json = may_read_log ? JSON.stringify(answer) : withoutQuotedValues(JSON.stringify(answer));
   // Another member shows a report to its own clients, and cannot recognize this node's commands in it.
-  const has_arguments = role === undefined || (role === 'operate' && members !== REPORT);
+  const has_arguments = requester.role === 'operate' && members !== REPORT;
   const value = has_arguments ? json : withoutArguments(json);
   requester.send({ type: MessageType.ClientResponse, request, entry: asked, value, members });
 }

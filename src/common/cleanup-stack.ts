@@ -1,3 +1,4 @@
+import { describeError } from './errors.js';
 import type { Log } from './logging.js';
 
 type Cleanup = () => Promise<void> | void;
@@ -25,7 +26,7 @@ export class CleanupStack {
       try {
         await release();
       } catch (error) {
-        const text = `cleanup failed during shutdown: ${error instanceof Error ? error.message : String(error)}`;
+        const text = `cleanup failed during shutdown: ${describeError(error)}`;
         this.log('warn', 'release', text);
       }
     }

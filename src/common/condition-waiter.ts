@@ -27,6 +27,7 @@ export class ConditionWaiter {
   }
 
   poll(): void {
+    if (this.#waits.size === 0) return;
     for (const wait of [...this.#waits]) if (wait.isOver()) wait.end(true);
   }
 

@@ -7,7 +7,7 @@ import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'n
  */
 const HEAPS = {
   /**
-   * V8's default growth costs an overloaded leader about 30 MiB, and the 128 MB young generation of Node 24
+   * V8's default growth costs an overloaded leader about 30 MiB, and its default young generation
    * pushes its memory above 250 MB. Neither adds throughput.
    */
   app: { growth_percent: 150, young_mib: 48 },
@@ -38,7 +38,6 @@ export function configureHeap(kind: keyof typeof HEAPS = 'app'): void {
   if (kind !== 'app') setFlagsFromString('--no-parallel-scavenge');
   // The optimizing compiler's code and working memory are a tenth of a witness's total.
   if (kind === 'witness') for (const flag of ['--optimize-for-size', '--no-opt']) setFlagsFromString(flag);
-  else setTimeout(optimizeEarly, STARTUP_MS).unref();
   limitYoungSpace(young_mib * 1024 * 1024);
 }
 
@@ -91,20 +90,9 @@ export function noteBulkBuffer(bytes: number): void {
   setGrowth(Math.max(usual, Math.round((100 * BULK.growth_bytes) / getHeapStatistics().used_heap_size)));
 }
 
-/** Code that runs only during startup is not worth optimizing. */
-const STARTUP_MS = 5_000;
-
-/**
- * Node 20 has no mid-tier compiler, and unoptimized code makes a request twice as expensive. With this
- * budget, V8 optimizes a function after an eighth of the usual number of calls.
- */
-function optimizeEarly(): void {
-  if (process.versions.v8.startsWith('11.')) setFlagsFromString('--interrupt-budget=8000');
-}
-
 /**
  * Caps the young generation at `max_bytes`, and lets it regrow to that size in one step after V8 has shrunk
- * it, as newer versions do when idle. The maximum size is a startup flag, but the growth factor can be
+ * it in an idle period. The maximum size is a startup flag, but the growth factor can be
  * changed at run time.
  */
 export function limitYoungSpace(max_bytes: number): void {

@@ -14,10 +14,11 @@ export const LOG_CODES = {
   'app-answer-too-large': 'A request was executed, but its response exceeds the size limit.',
   'app-attached': 'The application connected and requested the log.',
   'app-changed':
-    'The application consistently returns a different response than clients received, and no longer serves clients.',
+    'The application consistently returns a different response than clients received. It serves no client until that is resolved.',
   'app-command': 'A remark about the `--app` command.',
   'app-copied': "The application's files changed during startup, so it is restarted.",
-  'app-damaged': 'The application found its state damaged. It is rebuilt from a snapshot. Check the disk.',
+  'app-damaged':
+    "The application's state seems to be damaged. It is rebuilt from a snapshot. Check the disk.",
   'app-diverged':
     'The application returned a different response than clients received. It is restarted, or is nondeterministic.',
   'app-exited': 'The application exited.',
@@ -42,8 +43,7 @@ export const LOG_CODES = {
   'app-started': 'The application was started.',
   'app-stalled':
     'The application makes no progress in loading, saving or exiting, or is restarted after `--start-timeout-ms` in any step.',
-  'app-state-file':
-    'The application could not save or load a snapshot, needs compacted entries, or has state from another log.',
+  'app-state-file': 'The application could not save or load a snapshot, or needs compacted entries.',
   'app-stopped': 'The node stopped the application.',
   'app-twice': 'The application responded twice to one entry.',
   'app-unguarded':
@@ -57,14 +57,20 @@ export const LOG_CODES = {
   'attachment-missing': 'No member has supplied a damaged attachment or a later snapshot. The node retries.',
   'attachment-unavailable':
     'An attachment could not be fetched or stored, so the message that names it was dropped.',
+  'audit-skipped': 'The node takes no part in an audit, for example because it is saving a snapshot.',
+  'repair-waits': "A step in the repair of the application's state has failed. The node retries.",
+  'state-adopted':
+    "The application loads the leader's state, because its own still differed after a rebuild.",
+  'state-differs':
+    "An audit has found that the application's state differs from another node's, or is damaged.",
+  'state-repaired': "The application's state is no longer in doubt.",
   'backup-credentials': 'The `AWS_*` keys are used for the bucket, and are hidden from child processes.',
   'backup-healthy': 'The continuous backup has no problem any more.',
   'backup-incomplete': 'The node stopped before the last upload finished, and exits with 1.',
   'backup-key': 'A reminder to store the backup key on another machine.',
-  'backup-off': 'A node that had a continuous backup was started without `--backup-to`.',
   'backup-ping': 'The `--backup-ping` URL could not be requested.',
   'backup-problem': 'The continuous backup is failing, behind or unverified, or had to start a new timeline.',
-  'backup-restore': 'The progress of `--restore-if-empty`, or a warning about its use.',
+  'backup-restore': 'The progress of `--restore-if-empty`.',
   'backup-timeline': 'The timeline to which the cluster is backed up.',
   'call-*': 'An outbound call ended as `call-refused` (info) or `call-unknown` (warn).',
   'call-again': 'An outbound call failed and will be retried.',
@@ -75,8 +81,6 @@ export const LOG_CODES = {
     'Entries that a transfer, the application or the backup needs were compacted. Free disk space.',
   'unknown-variable':
     'An environment variable starts with `PAXOSD_`, but is not a setting, or the command line disables it.',
-  'path-literal':
-    'A path such as `~/backup` exists under that literal name and is used. Move the data, and correct the setting.',
   'pending-limit': 'Pending alarms and calls have reached `--max-pending-bytes`, so new writes are refused.',
   'time-ahead': 'The log time is ahead of the clocks and advances at half speed.',
   'call-drain': 'The leader waits for running calls before it stops or transfers leadership.',
@@ -122,7 +126,6 @@ export const LOG_CODES = {
     'Responses are delayed, because a large file is compared or many files are checked before each.',
   'keep-damaged':
     "A file in a replica's directory was unreadable or differed from the replicated one, and was replaced.",
-  'keep-migration': 'A member has `--keep DIR`, but only the databases are replicated so far.',
   'keep-unmovable': 'A replica cannot move an entry out of its directory, and has renamed it or left it.',
   'keep-ignore':
     'A `--keep-ignore` pattern matches SQLite journals, which are replicated with their databases.',
@@ -167,27 +170,19 @@ export const LOG_CODES = {
   'keep-in-use':
     'Another process has a replicated file open, and keeps an outdated copy of it; or such processes cannot be detected.',
   'keep-ineligible': 'This node cannot become the primary, for the reason given.',
-  'keep-proxy-address':
-    'A proxy port is reachable from other machines, and the program sees every client as localhost.',
   'keep-proxy-drain': 'A switchover proceeded although HTTP requests were still in progress.',
   'keep-proxy-failed': 'An HTTP request received an error from the proxy, or an incomplete response.',
   'keep-proxy-header': 'A trusted load balancer sent no valid PROXY header.',
-  'keep-proxy-plaintext': 'The primary runs an earlier release, so client traffic to it is not encrypted.',
   'keep-proxy-port':
     'No `--front` of the primary matches one of this node, so its clients are not forwarded.',
-  'keep-proxy-retry':
-    'A port is in HTTP mode and `--front-retry` is not set, so a PUT or DELETE can be executed twice.',
   'keep-proxy-spill': 'The proxy cannot write or read the files that hold the data of slow clients.',
   'keep-proxy-untrusted':
     'The proxy discarded forwarding headers from a loopback or private address that is not in `--front-trust`.',
   'keep-refused': 'The proxy refused a connection at its connection limit.',
-  'keep-restarts':
-    'The program is restarted to check that it can start on a replicated database, or to replicate its directory.',
   'keep-runs': 'This node is the primary, and the program accepts connections.',
   'keep-slow': 'The primary switches over, because requests keep waiting while only this machine is slow.',
   'keep-starts': 'This node is starting the program.',
   'keep-unreachable': 'The program is running but does not accept connections.',
-  'keep-wal': 'The database was switched to WAL mode, or a limit of WAL mode applies.',
   'keep-sends': 'Progress of replicating a large changeset.',
   'keep-unsent': 'A replication request failed.',
   'keep-waits':
@@ -206,7 +201,6 @@ export const LOG_CODES = {
   'nack-limited': 'A Nack was dropped by the rate limit.',
   'no-connection': 'A member has no TCP connection to this node. Check the firewall.',
   'no-datagrams': 'A member is reachable over TCP only. Allow UDP.',
-  'no-key': 'The node is reachable from other machines and has no cluster key.',
   'no-seal': 'Session keys could not be negotiated with a member. Check its key file and TCP port.',
   'no-time': 'The application needs log time, which a member has not confirmed that it supports.',
   'not-recorded': 'A flight recording could not be saved.',
@@ -244,8 +238,6 @@ export const LOG_CODES = {
   snapshot: 'A snapshot was created.',
   'snapshot-coming': 'A snapshot transfer from another node started.',
   'snapshot-damaged': 'A snapshot is corrupt and was moved aside. Check the disk.',
-  'snapshot-doubtful':
-    'A snapshot of the application was accepted, but is empty or was still open, and may be incomplete.',
   'snapshot-failed':
     'A snapshot could not be saved or fetched. The node retries, and the log grows until then.',
   'snapshot-incomplete': 'A snapshot lacks objects that no peer could provide, and is not used.',

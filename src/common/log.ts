@@ -3,6 +3,7 @@ import { isatty } from 'node:tty';
 import type { default as Pino, Logger } from 'pino';
 import type Pretty from 'pino-pretty';
 import type { Log } from './logging.js';
+import { withoutArguments } from './command-arguments.js';
 import { isJournald, journaldLine } from './journald.js';
 import { standardError } from './output.js';
 
@@ -32,7 +33,9 @@ export function createLogger(level: LogLevelName, is_text = isatty(2)): Logger {
   const asShown = is_text ? prettifier() : (line: string) => line;
   standardError.describeGap = (lines, reason) => asShown(gapLine(lines, reason));
   const pino = loadPino();
-  return pino({ level, base: null }, { write: (line: string) => standardError.write(asShown(line)) });
+  // A log is kept and forwarded, so it must not have the passwords in a command's arguments.
+  const write = (line: string): void => standardError.write(asShown(withoutArguments(line)));
+  return pino({ level, base: null }, { write });
 }
 
 function prettifier(): (line: string) => string {

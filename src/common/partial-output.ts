@@ -1,4 +1,4 @@
-import { lstatSync, rmSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { describeError } from './errors.js';
 
 /**
@@ -21,8 +21,7 @@ export function removePartialOutput(created: readonly (string | Buffer)[], cause
 export function tryRemove(path: string | Buffer): boolean {
   try {
     rmSync(path, { recursive: true, force: true });
-    // In Node.js 20, a recursive `rmSync` ignores most errors of `unlink` and `rmdir`.
-    return lstatSync(path, { throwIfNoEntry: false }) === undefined;
+    return true;
   } catch {
     return false;
   }

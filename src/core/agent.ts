@@ -74,7 +74,7 @@ import {
   type Promise,
 } from './types/message.js';
 import { sendNack } from './liveness/nack.js';
-import { isLeftBehind } from './state/releases.js';
+import { isLeftBehind } from './state/basic-members.js';
 import { Outbox } from './state/outbox.js';
 import type { JournalSummary } from './types/record.js';
 import * as proposer from './safety/proposer.js';
@@ -192,17 +192,6 @@ function handle(agent: AgentState, out: Outbox, event: Event): void {
     case 'client-ended':
     case 'client-closed':
       return onClientEvent(agent, out, event);
-    case 'app-attached':
-    case 'app-version':
-    case 'app-confirmed':
-    case 'app-busy':
-    case 'app-window':
-    case 'app-invalid':
-    case 'recalled':
-    case 'app-detached':
-    case 'app-response':
-    case 'read-answered':
-      return application.handle(agent, out, event);
     case 'app-failed':
       return onAppFailed(agent, out, event.reason);
     case 'outdated':
@@ -221,6 +210,9 @@ function handle(agent: AgentState, out: Outbox, event: Event): void {
       return;
     case 'loaded':
       return onLoaded(agent, out, event);
+    default:
+      // The type of its parameter keeps this switch exhaustive.
+      return application.handle(agent, out, event);
   }
 }
 
@@ -312,7 +304,7 @@ function receivePrepare(agent: AgentState, out: Outbox, from: AgentIndex, m: Pre
   }
   if (is_new && isLeftBehind(agent, from, m.entry)) {
     const text =
-      'ignoring a Prepare from a member whose older release cannot receive the entries that it is missing; upgrade or replace it';
+      'ignoring a Prepare from a basic member that cannot receive the entries that it is missing; upgrade or replace it';
     return out.note('info', 'left-behind', text, { from, entry: m.entry });
   }
   if (is_new && election.hasLiveLeader(agent, from)) return sendNack(agent, out, from, m);

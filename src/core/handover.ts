@@ -53,6 +53,8 @@ export function mayConfigure(agent: AgentState, { app, skip }: ConfigurationEntr
   if (skip !== undefined && hasExecuted(agent, skip)) return false;
   if (app === undefined) return !isHandingOver(agent);
   if (isHandingOver(agent) && agent.election.handover?.to !== undefined) return false;
+  // Such a leader admits no request either, and the entry voids the responses that it still owes.
+  if (app.void_from !== undefined && agent.clients.answers.is_doubted === true) return true;
   return app.from === undefined || isQuiesced(agent) || !runsActiveVersion(agent);
 }
 

@@ -14,7 +14,7 @@ import {
   type ConnectionId,
   type Entry,
 } from '../core/types/ids.js';
-import { textOf, type Value } from '../core/types/value.js';
+import { hasLoneSurrogate, LONE_SURROGATE_TEXT, textOf, type Value } from '../core/types/value.js';
 import { addressAt } from '../core/types/membership.js';
 import { MessageType, type ClientConnectRequest, type ClientRequest } from '../core/types/message.js';
 import type { Driver } from './driver.js';
@@ -156,6 +156,7 @@ export class Watches {
     const watcher = { port, request, value, least: undefined, last_digest: undefined, is_full: false };
     const limit = this.#reachedLimit(watcher);
     if (!can_answer) this.#end(watcher, ...noApplicationError(state.clients.answers.app === 'expected'));
+    else if (hasLoneSurrogate(value)) this.#end(watcher, 'malformed', LONE_SURROGATE_TEXT);
     else if (limit === undefined) {
       if (!this.has(port.id)) this.#notifyMembers(port);
       this.#add(watcher, entry);

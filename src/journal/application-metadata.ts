@@ -1,4 +1,13 @@
 import { hasCode } from '../common/errors.js';
+import {
+  count,
+  falseByDefault,
+  object,
+  oneOf,
+  optional,
+  text as textOrEmpty,
+  type ReadersOf,
+} from '../common/tolerant-readers.js';
 import { agentIndex, entry as entryOf, type AgentIndex, type Entry } from '../core/types/ids.js';
 import { applicationMetadataPath } from './segment.js';
 import { readSmallFile, type Storage } from './storage.js';
@@ -11,6 +20,45 @@ import { readSmallFile, type Storage } from './storage.js';
  */
 export type FileTrust = 'trusted' | 'unknown' | 'foreign';
 
+/** The versions that await `paxosd accept-version` while the version that entry `at` activated is active. */
+export interface BlockedVersions {
+  readonly at: Entry;
+  readonly versions: readonly string[];
+}
+
+export const DOUBT_STAGES = ['rebuilding', 'reproduced', 'unexplained', 'adopted'] as const;
+
+/** A difference of the application's state that is not repaired yet (docs/design/audits.md, "Repair"). */
+export interface Finding {
+  readonly stage: (typeof DOUBT_STAGES)[number];
+  /** The state before this entry has differed. */
+  readonly entry: Entry;
+  /** The last entry that had activated a version or skipped another. A later one replaces all states. */
+  readonly basis: Entry;
+  /** The node's fingerprint, and the one from which it differed. Either is empty if there is none. */
+  readonly result: string;
+  readonly reference: string;
+  /** What has differed, for display. */
+  readonly detail: string;
+  readonly may_challenge: boolean;
+  /** The node led, and `result` was the reference, so reproducing it ends the doubt. */
+  readonly is_challenged: boolean;
+  /** The entry of the snapshot that it has adopted. */
+  readonly source?: Entry | undefined;
+}
+
+const FINDING: ReadersOf<Finding> = {
+  stage: (value) => oneOf(DOUBT_STAGES)(value) ?? 'rebuilding',
+  entry: (value) => entryOf(count(value)),
+  basis: (value) => entryOf(count(value)),
+  result: textOrEmpty,
+  reference: textOrEmpty,
+  detail: textOrEmpty,
+  may_challenge: falseByDefault,
+  is_challenged: falseByDefault,
+  source: optional((value) => entryOf(count(value))),
+};
+
 interface MetadataFields {
   /**
    * This node sent no client a response to this entry or any later one. Only a clean shutdown can record
@@ -19,14 +67,11 @@ interface MetadataFields {
   readonly silent_from?: Entry | undefined;
   /** The voters when `silent_from` was recorded. It covers the responses of all voters removed before. */
   readonly voters?: readonly AgentIndex[] | undefined;
-  /**
-   * The number of groups in the journal when `silent_from` was recorded. Releases up to 0.2.0 send responses
-   * without clearing that index, but never without writing to the journal.
-   */
-  readonly groups?: number | undefined;
-  /** See `FileTrust`. Release 1.0.0 reads `is_foreign` too. */
+  /** See `FileTrust`. */
   readonly is_foreign?: boolean | undefined;
   readonly is_unknown?: boolean | undefined;
+  /** No application has started on this log with the files, so they may be those of another log. */
+  readonly is_unchecked?: boolean | undefined;
   /** The only version that has used the files since they last matched the log; see `FileGuard`. */
   readonly used_by?: string | undefined;
   /**
@@ -44,9 +89,25 @@ interface MetadataFields {
    * another one (spec.md, "Returning to the active version").
    */
   readonly guarded_version_at?: Entry;
+  /**
+   * The cluster has had an application, so a node without one must not respond in its place. Absent if nothing is
+   * known: before the first start, after a restore, and in the data of releases up to 1.1.0.
+   */
+  readonly needs_app?: boolean | undefined;
+  readonly blocked?: BlockedVersions | undefined;
+  /** An audit has verified the snapshots up to this entry. */
+  readonly verified_to?: Entry;
+  readonly finding?: Finding | undefined;
+  /** Set from when a leader has set its state aside until it passes an audit: the `basis` at that time. */
+  readonly conceded_at?: Entry | undefined;
+  /** The newest snapshot may be that of a stopping leader, so an audit of this node's state says nothing about it. */
+  readonly has_borrowed?: boolean | undefined;
+  /** The node has led since its state was last verified, so clients may have seen that state. */
+  readonly has_led?: boolean | undefined;
 }
 
-const MAX_BYTES = 1024;
+/** Enough for four version names and a finding, in any script. */
+const MAX_BYTES = 4096;
 
 /**
  * The contents of `application.json`: metadata about the application that a node keeps across restarts
@@ -88,13 +149,13 @@ export class ApplicationMetadata {
     return this.noted.voters;
   }
 
-  get groups(): number | undefined {
-    return this.noted.groups;
-  }
-
   get files(): FileTrust {
     if (this.noted.is_foreign === true) return 'foreign';
     return this.noted.is_unknown === true ? 'unknown' : 'trusted';
+  }
+
+  get is_unchecked(): boolean {
+    return this.noted.is_unchecked === true;
   }
 
   get used_by(): string | undefined {
@@ -103,11 +164,42 @@ export class ApplicationMetadata {
 
   /** Changes `files` and `used_by` at once. The change is durable when this resolves. */
   markFiles(files: FileTrust, used_by: string | undefined): Promise<void> {
-    return this.keep(fieldsOf(files, used_by));
+    return this.keep({
+      ...fieldsOf(files, used_by),
+      ...(files === 'trusted' && { is_unchecked: undefined }),
+    });
   }
 
   get dependencies(): string | undefined {
     return this.noted.dependencies;
+  }
+
+  get needs_app(): boolean | undefined {
+    return this.noted.needs_app;
+  }
+
+  get blocked(): BlockedVersions | undefined {
+    return this.noted.blocked;
+  }
+
+  get verified_to(): Entry {
+    return this.noted.verified_to ?? entryOf(0);
+  }
+
+  get finding(): Finding | undefined {
+    return this.noted.finding;
+  }
+
+  get has_led(): boolean {
+    return this.noted.has_led === true;
+  }
+
+  get has_borrowed(): boolean {
+    return this.noted.has_borrowed === true;
+  }
+
+  get conceded_at(): Entry | undefined {
+    return this.noted.conceded_at;
   }
 
   get guarded_version_at(): Entry | undefined {
@@ -120,7 +212,7 @@ export class ApplicationMetadata {
    */
   async begin(length: Entry, files?: FileTrust): Promise<Entry> {
     const { earlier = length } = this.noted;
-    await this.keep({ earlier, ...(files && fieldsOf(files)) });
+    await this.keep({ earlier, ...(files && { ...fieldsOf(files), is_unchecked: true }) });
     return earlier;
   }
 
@@ -150,27 +242,58 @@ function fieldsOf(files: FileTrust, used_by?: string): MetadataFields {
   };
 }
 
+function isIndex(input: unknown): boolean {
+  return Number.isSafeInteger(input) && Number(input) >= 0;
+}
+
+function readBlocked(input: unknown): MetadataFields {
+  const { at, versions } = (input ?? {}) as Readonly<Record<string, unknown>>;
+  if (!isIndex(at) || !Array.isArray(versions)) return {};
+  return { blocked: { at: entryOf(Number(at)), versions: versions.map(String) } };
+}
+
+function readAudits({
+  verified_to,
+  finding,
+  conceded_at,
+  has_borrowed,
+  has_led,
+}: Readonly<Record<string, unknown>>): MetadataFields {
+  return {
+    ...(isIndex(verified_to) && { verified_to: entryOf(Number(verified_to)) }),
+    ...(finding !== undefined && { finding: object(FINDING)(finding) }),
+    ...(isIndex(conceded_at) && { conceded_at: entryOf(Number(conceded_at)) }),
+    ...(has_borrowed === true && { has_borrowed }),
+    ...(has_led === true && { has_led }),
+  };
+}
+
 function read(text: string): MetadataFields {
   try {
     const {
       silent_from,
       voters,
-      groups,
       is_foreign,
       is_unknown,
+      is_unchecked,
       used_by,
       dependencies,
       guarded_version_at,
+      needs_app,
+      blocked,
       earlier = 0,
+      ...others
     } = JSON.parse(text) as Readonly<Record<string, unknown>>;
-    const isIndex = (input: unknown): boolean => Number.isSafeInteger(input) && Number(input) >= 0;
     return {
       ...(isIndex(silent_from) && { silent_from: entryOf(Number(silent_from)) }),
       ...(Array.isArray(voters) && voters.every(isIndex) && { voters: voters.map(Number).map(agentIndex) }),
-      ...(isIndex(groups) && { groups: Number(groups) }),
       ...(isIndex(earlier) && { earlier: entryOf(Number(earlier)) }),
       ...(is_foreign === true && { is_foreign }),
       ...(is_unknown === true && { is_unknown }),
+      ...(is_unchecked === true && { is_unchecked }),
+      ...(typeof needs_app === 'boolean' && { needs_app }),
+      ...readBlocked(blocked),
+      ...readAudits(others),
       ...(typeof used_by === 'string' && { used_by }),
       ...(typeof dependencies === 'string' && { dependencies }),
       ...(isIndex(guarded_version_at) && { guarded_version_at: entryOf(Number(guarded_version_at)) }),

@@ -48,6 +48,13 @@ export interface Identity {
   readonly joined?: Joined;
   /** For a member created by `--auto-init`: the volume id of each of `agents`. */
   readonly founders?: readonly string[];
+  /**
+   * A random value that all members share. It distinguishes the cluster from an earlier one at the same addresses.
+   * Absent if the founding members were initialized separately, and so could not agree on one.
+   */
+  readonly nonce?: string;
+  /** Whether this sole founder was told of other machines, for which it waits before it serves. */
+  readonly awaits_voter?: true;
   /** The name of a cluster that was rebuilt from another cluster's log; absent otherwise. */
   readonly cluster?: string | undefined;
   /** The clusters whose log this one continues, oldest first. */
@@ -121,6 +128,10 @@ export interface InitialiseOptions {
   readonly joined?: Joined;
   /** For `--auto-init`: the volume ids of the agents, in index order. */
   readonly founders?: readonly string[];
+  /** The same value for all members, from `newNonce`. A sole founder generates its own. */
+  readonly nonce?: string | undefined;
+  /** As in `Identity`. */
+  readonly awaits_voter?: boolean;
   /** The name of a rebuilt cluster. */
   readonly cluster?: string | undefined;
   readonly before?: readonly Predecessor[];
@@ -132,6 +143,31 @@ export interface InitialiseOptions {
   readonly segment_bytes?: number;
 }
 
+function newIdentity(options: InitialiseOptions, agents: readonly Address[]): Identity {
+  const { self, listen, joined, cluster, before = [], is_backup, is_all } = options;
+  const journal = randomBytes(JOURNAL_ID_BYTES).toString('hex');
+  const is_sole_founder = joined === undefined && agents.length === 1;
+  const nonce = options.nonce ?? (is_sole_founder ? newNonce() : undefined);
+  const copy = is_backup && { is_backup, ...(is_all !== undefined && { is_all }) };
+  const later = joined && { joined, format: RAISED_VERSION, ...copy };
+  const elsewhere = listen && !sameAddress(listen, self) && { listen };
+  // Earlier releases support only IPv4 addresses, and would listen on the node's own address.
+  const is_plain = !elsewhere && [self, ...agents].every(isDotted);
+  return {
+    self,
+    agents,
+    journal,
+    ...(!is_plain && { format: RAISED_VERSION }),
+    ...elsewhere,
+    ...later,
+    ...(options.founders && { founders: options.founders }),
+    ...(nonce !== undefined && { nonce }),
+    ...(options.awaits_voter === true && { awaits_voter: true }),
+    ...(cluster !== undefined && { cluster, format: RAISED_VERSION }),
+    ...(before.length > 0 && { before }),
+  };
+}
+
 /**
  * Initialises `directory` for a new member: writes an empty journal, then the identity. Creates the directory
  * if necessary. Refuses one that contains anything but the remains of an interrupted attempt, so an existing
@@ -140,7 +176,7 @@ export interface InitialiseOptions {
  */
 export async function initialise(directory: string, options: InitialiseOptions): Promise<void> {
   const agents = [...options.agents].sort(compareAddresses);
-  const { self, listen, joined, cluster, before = [], is_backup, is_all, segment_bytes } = options;
+  const { self, joined, cluster, segment_bytes } = options;
   const problem = joined === undefined ? validateMembers(self, agents) : undefined;
   if (problem !== undefined) throw new RangeError(problem);
   if (cluster !== undefined && !isClusterName(cluster)) {
@@ -149,23 +185,7 @@ export async function initialise(directory: string, options: InitialiseOptions):
     );
   }
   const { outermost, claim } = await makeEmptyDirectory(directory);
-  const journal = randomBytes(JOURNAL_ID_BYTES).toString('hex');
-  const copy = is_backup && { is_backup, ...(is_all !== undefined && { is_all }) };
-  const later = joined && { joined, format: RAISED_VERSION, ...copy };
-  const elsewhere = listen && !sameAddress(listen, self) && { listen };
-  // Earlier releases support only IPv4 addresses, and would listen on the node's own address.
-  const is_plain = !elsewhere && [self, ...agents].every(isDotted);
-  const identity = {
-    self,
-    agents,
-    journal,
-    ...(!is_plain && { format: RAISED_VERSION }),
-    ...elsewhere,
-    ...later,
-    ...(options.founders && { founders: options.founders }),
-    ...(cluster !== undefined && { cluster, format: RAISED_VERSION }),
-    ...(before.length > 0 && { before }),
-  };
+  const identity = newIdentity(options, agents);
   try {
     await writeNewJournal(disk, directory, identity, segment_bytes);
     await rm(claimPath(directory));
@@ -180,6 +200,10 @@ export async function initialise(directory: string, options: InitialiseOptions):
   } finally {
     await claim.close();
   }
+}
+
+export function newNonce(): string {
+  return randomBytes(JOURNAL_ID_BYTES).toString('hex');
 }
 
 /**
@@ -311,6 +335,8 @@ export function encodeIdentity(identity: Identity): string {
     journal,
     joined,
     founders,
+    nonce,
+    awaits_voter,
     cluster,
     before,
     is_backup,
@@ -326,6 +352,8 @@ export function encodeIdentity(identity: Identity): string {
     ...(listen && { listen: formatAddress(listen) }),
     ...(joined && { joined: { id: joined.id, ...writeMembership(joined.membership) } }),
     ...(founders && { founders }),
+    ...(nonce !== undefined && { nonce }),
+    ...(awaits_voter && { awaits_voter }),
     ...(cluster !== undefined && { cluster }),
     ...(before && { before }),
     ...(is_backup && { is_backup }),
@@ -362,6 +390,15 @@ function supportedFormat(body: Readonly<Record<string, unknown>>, path: string):
   return format;
 }
 
+/** Reads the fields that describe how the cluster was created. */
+function readFounding({ founders, nonce, awaits_voter }: Record<string, unknown>): Partial<Identity> {
+  return {
+    ...readFounders(founders),
+    ...(typeof nonce === 'string' && { nonce }),
+    ...(awaits_voter === true && { awaits_voter }),
+  };
+}
+
 /** Parses and validates an identity file. */
 function decodeIdentity(text: string, path: string): Identity {
   const file = parseObject(text);
@@ -383,7 +420,7 @@ function decodeIdentity(text: string, path: string): Identity {
   const later = {
     ...(listen && { listen }),
     ...(joined && { joined }),
-    ...readFounders(body['founders']),
+    ...readFounding(body),
     ...(cluster !== undefined && { cluster }),
     ...(before && { before }),
     ...(body['is_backup'] === true && { is_backup: true as const }),

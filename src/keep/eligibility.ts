@@ -6,18 +6,16 @@
 import { describeError } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
 import { listenerOn } from './program/health/health.js';
-import type { KeptDatabases } from './databases/node/kept-databases.js';
 import { isUsedByOther, socketsAt, type PrimaryProgram } from './program/health/port-owner.js';
 import type { Program } from './program/process/supervisor.js';
 import { conditionIf, type Condition } from '../cluster/conditions/condition.js';
 
 export interface EligibilityOptions {
   readonly ports: readonly number[];
-  /** Returns the findings about the databases of `--keep FILE`, which are logged here. */
-  readonly databases: () => Pick<KeptDatabases, 'ineligible' | 'conflict'> | undefined;
   /** Returns why the program would not use the replicated files. It also selects the program's directory. */
   readonly checkPaths: () => string | undefined;
-  readonly program: Pick<Program, 'fault'>;
+  readonly isReplicated: (path: string) => boolean;
+  readonly program: Pick<Program, 'fault' | 'variablesFault'>;
   readonly log: Log;
 }
 
@@ -33,20 +31,21 @@ export class Eligibility {
 
   /** Why this replica cannot become the primary. */
   get ineligible(): Condition | undefined {
-    return this.#ineligible ?? this.#options.databases()?.ineligible;
+    return this.#ineligible;
   }
 
-  /** Another process has the program's port or database. It may be gone by the time of a failover. */
+  /** Another process has the program's port. It may be gone by the time of a failover. */
   get conflict(): string | undefined {
-    return this.#port_conflict ?? this.#options.databases()?.conflict;
+    return this.#port_conflict;
   }
 
   /** Checks a node that is not the primary. `primary` is undefined unless another node runs the program. */
   async pollStandby(primary: PrimaryProgram | undefined): Promise<void> {
-    const { checkPaths, program, log } = this.#options;
+    const { checkPaths, isReplicated, program, log } = this.#options;
     try {
       this.#ineligible =
-        conditionIf('keep-mismatch', checkPaths()) ?? conditionIf('program-missing', await program.fault());
+        conditionIf('keep-mismatch', checkPaths()) ??
+        conditionIf('program-missing', (await program.fault()) ?? program.variablesFault(isReplicated));
       const port = await this.#usedPort(primary);
       if (port === undefined) this.#port_conflict = undefined;
       else {

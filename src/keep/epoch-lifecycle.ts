@@ -11,18 +11,15 @@ import { dirname } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ReplicationPeers } from '../cluster/program/node/replication-peers.js';
 import { describeError } from '../common/errors.js';
-import { KeepError } from './common/errors.js';
-import { contentsOf, entryFormatOf, isTree, type LogContents } from './common/log-entries.js';
-import { StrayDatabases } from './databases/node/stray-database.js';
-import { convertEpoch } from './legacy/entry-format.js';
-import { PrimaryEpoch, WAL_ADVICE } from './primary/epoch.js';
+import { contentsOf, type LogContents } from './common/log-entries.js';
+import { PrimaryEpoch } from './primary/epoch.js';
 import type { ProgramEffect, ProgramEvent } from './primary/events.js';
 import type { JoinedCluster } from './primary/joined-cluster.js';
 import type { LocalFailures } from './primary/local-failures.js';
 import { isLeaving } from './primary/state-machine.js';
 import type { ProgramState } from './primary/state.js';
 import type { DataSettings, ProgramData } from './program-data.js';
-import type { EpochEnd, Mode } from './program/files/mode.js';
+import type { EpochEnd } from './program/files/kept-directory.js';
 import { StartLock } from './program/locks/start-lock.js';
 import type { UnreplicatedFiles } from './program/paths/unreplicated-files.js';
 import type { FirstRun } from './program/health/first-run.js';
@@ -32,9 +29,6 @@ import type { Stats } from './stats.js';
 
 /** The interval between attempts to complete the checkout. */
 const CHECKOUT_POLL_MS = 10;
-
-/** A program that exits this soon after its start may be unable to open a database in WAL mode. */
-const EARLY_EXIT_MS = 30_000;
 
 export interface LifecycleOptions extends DataSettings {
   readonly ignored: readonly string[];
@@ -63,7 +57,6 @@ export class EpochLifecycle {
   readonly #options: LifecycleOptions;
   readonly #node: LifecycleNode;
   readonly #lock: StartLock;
-  readonly #strays: StrayDatabases;
   #epoch: PrimaryEpoch | undefined;
   #closed: Promise<void> = Promise.resolve();
   /** Counts preparations and ended epochs. A preparation stops when this changes. */
@@ -76,14 +69,7 @@ export class EpochLifecycle {
     const ports = options.fronts.map(({ port }) => port);
     this.#options = options;
     this.#node = node;
-    this.#strays = new StrayDatabases({
-      paths: () => data.database_paths,
-      files: options.files,
-      ignored: options.ignored,
-      run,
-      pids: () => program.serverPids(),
-    });
-    this.#lock = new StartLock({ files: () => data.epoch_data, program, run, ports });
+    this.#lock = new StartLock({ directory: data.directory, program, run, ports });
   }
 
   /** The current epoch, or the last one until its program has exited. */
@@ -136,7 +122,7 @@ export class EpochLifecycle {
   }
 
   async #prepare(
-    { peers, candidates }: JoinedCluster,
+    { peers }: JoinedCluster,
     { epoch: number, is_first }: Preparation,
     isWanted: () => boolean,
   ): Promise<void> {
@@ -147,53 +133,42 @@ export class EpochLifecycle {
       return;
     }
     try {
-      if (entryFormatOf(this.#node.state().epochs) === 'changesets') {
-        await convertEpoch(peers, isWanted, () => this.#node.dispatch({ type: 'convert' }));
-      }
+      // A leader of 1.1.0 promotes a node while an absent member keeps the log at an earlier format.
+      while (isWanted() && peers.raiseFormat() !== undefined) await pause(CHECKOUT_POLL_MS);
       if (!isWanted()) return;
-      const mode = this.#node.data.beginEpoch(candidates);
       // The first copy of a directory is made while the user's own process may still be serving from it.
-      const ignores_ports = mode === 'directory' && is_first;
-      const is_free = await this.#lock.becomesFree(isWanted, ignores_ports ? [] : undefined);
+      const is_free = await this.#lock.becomesFree(isWanted, is_first ? [] : undefined);
       if (!is_free) return;
-      while (isWanted() && !(await this.#node.data.checkOut(number, candidates.legacy))) {
+      while (isWanted() && !(await this.#node.data.checkOut(number))) {
         await pause(CHECKOUT_POLL_MS);
       }
       if (!isWanted()) return;
-      this.#epoch = this.#newEpoch(number, peers, mode);
+      this.#epoch = this.#newEpoch(number, peers);
       this.#node.data.record('running');
       this.#node.failures.preparation = undefined;
       this.#node.dispatch({ type: 'prepared', epoch: number });
     } catch (error) {
       this.#node.failures.preparation = describeError(error);
       this.#options.log('error', 'keep-failed', this.#node.failures.preparation);
-      this.#node.data.migration.abandon();
       if (isWanted()) this.#node.dispatch({ type: 'unprepared', epoch: number });
     }
   }
 
-  #newEpoch(number: number, peers: ReplicationPeers, mode: Mode): PrimaryEpoch {
+  #newEpoch(number: number, peers: ReplicationPeers): PrimaryEpoch {
     const { replica_dir, run, log } = this.#options;
     const isCurrent = (): boolean => this.#node.state().primary?.epoch === number;
     const onLost = (error: unknown): void => {
       if (!isCurrent()) return;
-      // `LostEpochs` is for faults that may end by themselves. A wrong `--keep` path needs an operator, so it
-      // only counts towards the program's failures, as every `lost-track` does.
-      const is_wrong_path = error instanceof KeepError && error.code === 'bypassed';
-      if (!is_wrong_path) this.#node.failures.lost_epochs.note(describeError(error));
+      this.#node.failures.lost_epochs.note(describeError(error));
       const { restart_limit } = this.#node.failures;
       restart_limit.onLostEpoch(describeError(error), this.#node.data.set_aside_copies);
       if (restart_limit.problem !== undefined) log('error', 'keep-failed', restart_limit.problem);
-      this.#node.data.migration.abandon();
       this.#node.dispatch({ type: 'lost-track' });
     };
     const whyHeld = async (): Promise<string | undefined> => {
       // The user's own process may still be serving from the directory, so the first copy is not committed
       // before it exits.
-      const is_first_copy =
-        mode === 'directory' &&
-        this.#contents === 'empty' &&
-        this.#node.state().primary?.stage === 'confirming';
+      const is_first_copy = this.#contents === 'empty' && this.#node.state().primary?.stage === 'confirming';
       const reason = is_first_copy ? await this.#node.data.earlier_instance.whyRunning() : undefined;
       return reason && `the files are copied, but ${reason}`;
     };
@@ -205,8 +180,7 @@ export class EpochLifecycle {
       hasOutput,
       hasLeft,
       whyHeld,
-      isReplicated: () => (mode === 'directory' ? this.#contents === 'directory' : isTree(this.#contents)),
-      format: () => peers.format,
+      isReplicated: () => this.#contents === 'directory',
       attachments: peers.attachments,
       data_dir: dirname(replica_dir),
       onLost,
@@ -215,17 +189,13 @@ export class EpochLifecycle {
     return new PrimaryEpoch({
       number,
       capture,
-      paths: this.#node.data.database_paths,
       run,
       log,
-      names: this.#node.data.names,
       program: this.#node.program,
-      strays: this.#strays,
       isRunning: () =>
         isCurrent() &&
         this.#node.state().primary?.stage === 'running' &&
         this.#node.program.pid !== undefined,
-      hasOutput: () => !this.#node.gate.is_empty,
       beforeServing: () => this.#node.first_run.noteServing(peers.is_only_voter),
     });
   }
@@ -258,33 +228,30 @@ export class EpochLifecycle {
       this.#node.dispatch({ type: 'ended' });
       return;
     }
-    const started_ms = performance.now();
     this.#node.stats.started();
-    const directory = epoch.mode === 'directory' ? this.#options.directory?.path : undefined;
     this.#node.unreplicated.started(
       this.#node.state().primary?.is_first === true,
-      directory,
       this.#node.data.former_directory,
     );
     log('info', 'keep-starts', `starting ${run}`, { epoch: epoch.number });
     epoch.started({
       ports: fronts.map(({ port }) => port),
       timeout_ms: this.#node.failures.start_timeout_ms,
-      onChange: () =>
-        epoch.awaits_poll ? this.#node.dispatch({ type: 'timer', timer: 'poll' }) : this.#node.publish(),
+      onChange: () => {
+        // During an orderly stop, the program could still acknowledge writes.
+        if (epoch.health?.refusal !== undefined) this.#node.program.kill();
+        if (epoch.awaits_poll) this.#node.dispatch({ type: 'timer', timer: 'poll' });
+        else this.#node.publish();
+      },
     });
-    const onEnded = (reason: string): void => {
+    const onEnded = (exit: string): void => {
+      const refusal = epoch.health?.refusal;
       epoch.ended();
       this.#node.unreplicated.ended();
-      const is_early = performance.now() - started_ms < EARLY_EXIT_MS && epoch.has_pins;
-      const advice = is_early ? `. Its database is in WAL mode and is open in paxosd. ${WAL_ADVICE}` : '';
-      if (!this.#node.isStopping() && isWanted()) log('warn', 'keep-ended', `${run} ${reason}${advice}`);
+      const reason = refusal === undefined ? exit : `was killed: ${refusal}`;
+      if (!this.#node.isStopping() && isWanted()) log('warn', 'keep-ended', `${run} ${reason}`);
       this.#node.dispatch({ type: 'ended' });
     };
-    await this.#node.program.start(lock, onEnded, {
-      unlock: () => closeSync(lock),
-      beginCommand: () => epoch.beginCommand(),
-      beforeProgram: () => epoch.beforeProgram(),
-    });
+    await this.#node.program.start(lock, onEnded, () => closeSync(lock));
   }
 }

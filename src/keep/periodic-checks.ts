@@ -13,7 +13,6 @@ import type { ExecServer } from './exec/server.js';
 import type { Member } from './primary/events.js';
 import type { JoinedCluster } from './primary/joined-cluster.js';
 import { QuorumWatch } from './primary/quorum-watch.js';
-import { hasOtherFiles } from './primary/state-machine.js';
 import type { ProgramReporter } from './program-reporter.js';
 import { ABORT_TIMEOUT_MS } from './program/process/supervisor.js';
 import type { ProgramProxy } from './proxy/proxy.js';
@@ -111,10 +110,9 @@ export class PeriodicChecks {
     });
     if (replica === undefined || replica.version === this.#replica_version) return;
     this.#replica_version = replica.version;
-    const { data, state, dispatch } = this.#node;
+    const { data, dispatch } = this.#node;
     data.noteEpochs(replica.epochs);
     dispatch({ type: 'epoch', epochs: replica.epochs });
-    if (hasOtherFiles(state())) this.#options.log('error', 'keep-waits', data.mismatch?.text ?? '');
   }
 
   /** Returns whether a failover or a start may be in progress. */
@@ -188,19 +186,9 @@ export class PeriodicChecks {
   #pollProgram(): void {
     const { epoch } = this.#node.lifecycle;
     if (epoch === undefined) return;
-    const { migration } = this.#node.data;
-    if (epoch.mode === 'databases') {
-      if (!this.#node.isStopping()) migration.poll(this.#cluster.candidates, this.#node.switchOver);
-    } else if (epoch.capture.problem !== undefined) {
-      // If a migration's copy is blocked, the epoch ends, so that the service resumes with only the
-      // databases.
-      const is_abandoned = migration.abandon();
-      if (is_abandoned) return this.#node.dispatch({ type: 'lost-track' });
-    }
-    epoch.tick();
+    epoch.capture.tick();
     if (this.#node.state().primary?.stage === 'left') this.#node.exec.abort();
     this.#node.data.record(this.#node.state().program === 'paused' ? 'unconfirmed' : 'running');
-    if (epoch.takeRestart(() => !this.#node.proxy.is_busy)) this.#node.dispatch({ type: 'restart' });
     const { health } = epoch;
     const failure = health?.takeFailure();
     if (failure !== undefined) this.#recover(failure);

@@ -19,7 +19,7 @@
  *
  * - Events are handled one at a time, in order. An event that an effect causes waits for the remaining
  *   effects.
- * - Buffered output leaves only through a `release` effect.
+ * - Buffered output leaves only through a `release` effect, which `OutputHold` may delay.
  */
 import { resolve, join } from 'node:path';
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
@@ -47,6 +47,8 @@ import { newProgramState, timeoutsFor, type ProgramState } from './primary/state
 import { ProgramData, type DataSettings } from './program-data.js';
 import { FirstRun } from './program/health/first-run.js';
 import { ProgramReporter } from './program-reporter.js';
+import { OutputHold } from './program/paths/output-hold.js';
+import { SoleCopy } from './program/paths/sole-copy.js';
 import { UnreplicatedFiles } from './program/paths/unreplicated-files.js';
 import type { Supervision } from './program/process/supervision.js';
 import { Program } from './program/process/supervisor.js';
@@ -101,8 +103,10 @@ export class ProgramManager {
   readonly #exec: ExecServer;
   readonly #lifecycle: EpochLifecycle;
   readonly #unreplicated: UnreplicatedFiles;
+  readonly #sole_copy: SoleCopy;
   readonly #first_run: FirstRun;
   readonly #gate = new OutputGate((waited_ms) => this.#stats.released(waited_ms));
+  readonly #hold: OutputHold;
   readonly #proxy: ProgramProxy;
   readonly #failures: LocalFailures;
   readonly #reporter: ProgramReporter;
@@ -121,7 +125,7 @@ export class ProgramManager {
   #is_handed_over = false;
 
   constructor(options: ProgramManagerOptions) {
-    const { files: paths, run, fronts } = options;
+    const { run, fronts } = options;
     this.#stats = new Stats(options.log);
     this.#first_run = new FirstRun(options.data_dir);
     const { log } = this.#stats;
@@ -130,16 +134,14 @@ export class ProgramManager {
     this.#failures = new LocalFailures(options.start_timeout_ms);
     this.#unreplicated = new UnreplicatedFiles({
       ...options,
+      directory: options.directory.path,
       pids: () => this.#program.serverPids(),
       responses: () => this.#stats.traffic.responses,
-      isEmpty: () => this.#data.status.bytes === 0,
+      isEmpty: () => (this.#data.bytes ?? 0) === 0,
     });
-    const program = new Program(
-      run,
-      paths[0] ?? options.directory?.path ?? '',
-      options.log,
-      options.supervision,
-    );
+    this.#sole_copy = new SoleCopy(options.data_dir, this.#unreplicated, log);
+    this.#hold = new OutputHold(this.#gate, this.#unreplicated, this.#sole_copy);
+    const program = new Program(run, options.directory.path, options.log, options.supervision);
     this.#program = program;
     const data = new ProgramData({
       ...this.#options,
@@ -163,7 +165,6 @@ export class ProgramManager {
       program,
       log,
       admission: () => admission(this.#state, this.#cluster?.peers, program.is_pre_start),
-      beginCommand: () => this.#epoch?.beginCommand(),
       clientFile: async () => {
         const path = (await this.#cluster?.peers.credentials()) ?? '';
         return path && resolve(path);
@@ -214,14 +215,18 @@ export class ProgramManager {
   }
 
   #newReporter(): ProgramReporter {
-    return new ProgramReporter(this.#options, { ...this.#node, proxy: this.#proxy }, () => ({
-      state: this.#state,
-      cluster: this.#cluster,
-      epoch: this.#epoch,
-      epoch_problem: this.#checks?.epoch_problem,
-      is_stopping: this.#is_stopping,
-      grace_ms: this.#grace_ms,
-    }));
+    return new ProgramReporter(
+      this.#options,
+      { ...this.#node, proxy: this.#proxy, sole_copy: this.#sole_copy },
+      () => ({
+        state: this.#state,
+        cluster: this.#cluster,
+        epoch: this.#epoch,
+        epoch_problem: this.#checks?.epoch_problem,
+        is_stopping: this.#is_stopping,
+        grace_ms: this.#grace_ms,
+      }),
+    );
   }
 
   #newProxy(ports: readonly number[]): ProgramProxy {
@@ -254,21 +259,16 @@ export class ProgramManager {
    * Opens the proxy ports, where clients wait from now on. Rejects with a `ListenError` or an `OptionError`.
    */
   async open(): Promise<void> {
-    const { files, log } = this.#options;
     const fault = await this.#data.check();
     if (fault !== undefined) throw new OptionError(fault);
-    if (files.length > 1) {
-      const text =
-        'a transaction across attached databases is not atomic in WAL mode: a crash or failover can leave it in only some of them';
-      log('warn', 'keep-wal', text);
-    }
     await this.#proxy.open();
   }
 
   /** Joins the cluster. The program may run here from now on. */
   async begin(peers: ReplicationPeers): Promise<void> {
-    const { files, log } = this.#options;
+    const { log } = this.#options;
     this.#proxy.removeLeftovers();
+    await this.#sole_copy.begin(peers);
     const cluster = new JoinedCluster(peers, this.#graceWith(peers), log);
     this.#cluster = cluster;
     const checks = this.#newChecks(cluster);
@@ -293,7 +293,7 @@ export class ProgramManager {
       probeTunnels: (host, onSuccess) => this.#proxy.probeTunnels(host, onSuccess),
     });
     const { pause_after_ms } = timeoutsFor(peers.leader_timeout_ms);
-    this.#state = newProgramState(peers.self, { files: Math.max(1, files.length), pause_after_ms });
+    this.#state = newProgramState(peers.self, { pause_after_ms });
     await this.#exec.listen(this.#options.data_dir);
     await checks.start();
     this.#client = await LogClient.open(peers, (session) => this.#dispatch({ type: 'session', session }));
@@ -320,6 +320,7 @@ export class ProgramManager {
       this.#lifecycle.closed.then(() => this.#data.release()),
       pause(LEAVE_MS, undefined, { ref: false }),
     ]);
+    await this.#sole_copy.stored;
     this.#data.close();
     this.#proxy.close();
     this.#exec.close();
@@ -354,7 +355,7 @@ export class ProgramManager {
   }
 
   /**
-   * Resolves when this node's epoch has ended, or after a timeout. A migration may promote this node again.
+   * Resolves when this node's epoch has ended, or after a timeout.
    */
   async #moveTo(cluster: JoinedCluster, to: Member): Promise<void> {
     const until_ms = performance.now() + this.#program.stop_timeout_ms + LEAVE_MS;
@@ -422,7 +423,7 @@ export class ProgramManager {
       case 'confirmed':
         return this.#epoch?.capture.confirm();
       case 'release':
-        return this.#gate.release(effect.upto);
+        return this.#hold.release(effect.upto);
       case 'disconnect':
         return this.#disconnect();
       case 'set-timer': {
@@ -499,7 +500,7 @@ export class ProgramManager {
     const epoch = this.#epoch;
     const output = primary?.output;
     if (!may_extend || !hasOutputSinceCapture(primary) || epoch === undefined) then(false);
-    else void epoch.isLatest().then((is_latest) => then(is_latest && primary?.output === output));
+    else void epoch.capture.isLatest().then((is_latest) => then(is_latest && primary?.output === output));
   }
 
   #disconnect(): void {
@@ -512,7 +513,8 @@ export class ProgramManager {
   }
 
   #upstream(front: number): Upstream | undefined {
-    if (this.#state.primary === undefined) return this.#cluster?.candidates.proxyOfPrimary(front);
+    if (this.#cluster?.peers.awaits_voter === true) return undefined;
+    if (this.#state.primary === undefined) return this.#cluster?.candidates.proxyOfPrimary();
     const epoch = this.#epoch;
     const port = this.#options.fronts[front]?.port;
     const address = epoch?.health?.hostOf(front);

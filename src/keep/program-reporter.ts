@@ -4,7 +4,7 @@
  * event. The decisions on which a failover depends are in `primary/own-report.ts`.
  */
 import { conditionIf, type Condition } from '../cluster/conditions/condition.js';
-import type { Exposure, ProgramReport } from '../cluster/program/program-status.js';
+import type { Exposure, ProgramReport, UnreplicatedPaths } from '../cluster/program/program-status.js';
 import { formatAddress, type Address } from '../core/types/address.js';
 import { clientId } from '../core/types/ids.js';
 import type { PrimaryEpoch } from './primary/epoch.js';
@@ -15,12 +15,11 @@ import { hasFailed } from './primary/state-machine.js';
 import type { ProgramState } from './primary/state.js';
 import type { DataSettings, ProgramData } from './program-data.js';
 import type { FirstRun } from './program/health/first-run.js';
-import { forStatus } from './common/for-status.js';
 import { programEndpoint, type Supervision } from './program/process/supervision.js';
 import type { Program } from './program/process/supervisor.js';
+import type { SoleCopy } from './program/paths/sole-copy.js';
 import type { UnreplicatedFiles } from './program/paths/unreplicated-files.js';
 import type { ProgramProxy } from './proxy/proxy.js';
-import { sizeOf } from './sqlite/paths.js';
 import type { Stats } from './stats.js';
 
 export interface ReporterOptions extends DataSettings {
@@ -37,6 +36,7 @@ export interface ReportedComponents {
   readonly proxy: ProgramProxy;
   readonly failures: LocalFailures;
   readonly unreplicated: UnreplicatedFiles;
+  readonly sole_copy: SoleCopy;
   readonly first_run: FirstRun;
 }
 
@@ -70,20 +70,19 @@ export class ProgramReporter {
 
   /** Why the program might not work here. Such a node is the last choice at a failover. */
   get #warning(): string | undefined {
-    const { state, cluster, epoch } = this.#view();
+    const { cluster, epoch } = this.#view();
     const { data, failures } = this.#components;
-    if (this.#is_serving) return epoch?.problem;
+    if (this.#is_serving) return epoch?.problem ?? this.#withholding;
     const { program, cause } = failures;
     const failure = program && `the program failed here; ${this.#retry_command} tries it again: ${program}`;
     const ports = cluster?.peers.primary?.fronts.split(',').length ?? 0;
     const fronts =
       ports > this.#options.fronts.length ? 'it has fewer --front flags than the primary' : undefined;
-    return data.warning(
-      fronts ??
-        failure ??
-        cause ??
-        (state.primary ? undefined : cluster?.candidates.upgradeWait(state.epochs)),
-    );
+    return data.warning(fronts ?? failure ?? cause);
+  }
+
+  get #withholding(): string | undefined {
+    return this.#is_serving ? this.#components.sole_copy.withholding : undefined;
   }
 
   /** Omits the program's command: a greeting truncates long texts, and the program's output comes last. */
@@ -101,9 +100,10 @@ export class ProgramReporter {
 
   /** Why the program must not run here. */
   get #ineligible(): Condition | undefined {
-    const { data, failures } = this.#components;
+    const { data, failures, sole_copy } = this.#components;
     return (
       data.ineligible ??
+      conditionIf('data-elsewhere', sole_copy.ineligible) ??
       conditionIf('epoch-unreadable', this.#view().epoch_problem) ??
       conditionIf('restart-loop', failures.restart_limit.problem)
     );
@@ -152,8 +152,9 @@ export class ProgramReporter {
   /** Sends this node's state to the other members, if it has changed. */
   publish(): void {
     const { state, cluster, epoch } = this.#view();
-    const { data, program, proxy, failures } = this.#components;
+    const { data, program, proxy, failures, sole_copy } = this.#components;
     this.#updateServing();
+    const unreplicated = sole_copy.poll();
     if (hasFailed(state) && !this.#is_serving) failures.onRepeatedExits(this.#exit_cause);
     cluster?.peers.publish({
       session: clientId(state.session),
@@ -161,7 +162,9 @@ export class ProgramReporter {
       fronts: this.#proxy_ports.join(),
       ...data.report,
       ...eligibilityReport(state, this.#findings),
+      // Without this field, release 1.1.0 would forward clients to the proxy ports in plain text.
       tunnel: true,
+      unreplicated,
       pid: epoch?.health?.listener ?? program.pid,
       health: programCondition(state, epoch?.health?.condition),
       ...(state.primary?.is_stalled === true && { is_stalled: true }),
@@ -188,6 +191,12 @@ export class ProgramReporter {
     return cluster?.peers.members.some(({ is_present, is_failing }) => is_present && !is_failing) === true;
   }
 
+  /** The file for which responses are withheld, if it was found before a restart or has been deleted since. */
+  get #earlier_finding(): UnreplicatedPaths | undefined {
+    const file = this.#components.sole_copy.poll();
+    return file === undefined ? undefined : { databases: [file], files: [] };
+  }
+
   get #exposure(): Exposure | undefined {
     return this.#view().epoch?.health?.exposed.report;
   }
@@ -197,11 +206,7 @@ export class ProgramReporter {
     const { state, cluster, epoch, grace_ms } = this.#view();
     const { stats, data, proxy, unreplicated } = this.#components;
     const { status } = data;
-    const wal_sizes = epoch
-      ? forStatus(() => data.database_paths.map((path) => sizeOf(`${path}-wal`)), [])
-      : [];
     const ineligible = this.#ineligible ?? data.checkout_wait;
-    const migration = data.migration.wait;
     const front = fronts[0] && { listen: fronts[0].listen, is_http: proxy.fronts[0]?.mode === 'http' };
     const about = {
       program: run,
@@ -210,17 +215,17 @@ export class ProgramReporter {
       fronts: proxy.fronts,
       grace_ms,
       // An absolute path may name a file outside the directory, which is specific to this machine.
-      patterns: status.directory && directory?.patterns.filter((one) => !one.startsWith('/')),
+      patterns: status.directory && directory.patterns.filter((one) => !one.startsWith('/')),
       ...programEndpoint(supervision, front, cluster?.peers.address),
       proxy_address: fronts[0] && formatAddress(fronts[0].listen),
       ...status,
       epoch: state.epochs.epoch,
-      wal_bytes: wal_sizes.reduce((sum, bytes) => sum + bytes, 0),
-      unkept: [...(epoch?.mode === 'databases' && migration ? [migration] : []), ...unreplicated.lines],
-      unreplicated: unreplicated.paths,
+      unkept: unreplicated.lines,
+      unreplicated: unreplicated.paths ?? this.#earlier_finding,
       exposed: this.#exposure,
       not_ready:
         epoch?.problem ??
+        this.#withholding ??
         (ineligible && `this node cannot be the primary: ${ineligible.text}`) ??
         proxy.problem,
       awaited_primary: cluster?.failovers.monitor.is_in_grace === true ? state.epochs.node : undefined,

@@ -83,7 +83,7 @@ export function nodeCertificate(
       extension('2.5.29.35', sequence(tagged(0, keyIdOf(createPublicKey(authority))))),
     ],
   });
-  return { cert, key: privateKey.export({ type: 'pkcs8', format: 'pem' }) as string, made_ms: now_ms };
+  return { cert, key: privateKey.export({ type: 'pkcs8', format: 'pem' }), made_ms: now_ms };
 }
 
 /** Whether the certificate needs renewal: after a month, or if the clock was set back. */

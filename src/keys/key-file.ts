@@ -14,7 +14,7 @@ import {
   type Keyring,
 } from './keyring.js';
 import { containsSecret } from '../common/secrets.js';
-import { decodeTextFile, isUtf16, UTF16_ERROR } from '../common/text-file.js';
+import { decodeTextFile } from '../common/text-file.js';
 
 /** Enough for thousands of revoked names. It also avoids reading a large file that was named by mistake. */
 const MAX_FILE_BYTES = 64 * 1024;
@@ -34,6 +34,12 @@ export async function readKeyring(path: string): Promise<Keyring> {
   return parseKeyring(await readKeyText(path), path);
 }
 
+/** Returns why a file with this mode must not hold a secret. */
+export function whyNotPrivate(path: string, mode: number): string | undefined {
+  if ((mode & OTHERS) === 0) return undefined;
+  return `${path} is accessible to every user of this machine; run: chmod o= ${quote(path)}`;
+}
+
 /** Reads a file that contains secrets. Rejects a file that is accessible to all users. */
 export async function readKeyText(path: string): Promise<string> {
   refuseSecret(path);
@@ -44,17 +50,12 @@ export async function readKeyText(path: string): Promise<string> {
   try {
     const found = await file.stat();
     if (!found.isFile()) throw new KeyFileError(`${path} is not a file`);
-    if ((found.mode & OTHERS) !== 0) {
-      throw new KeyFileError(
-        `${path} is accessible to every user of this machine; run: chmod o= ${quote(path)}`,
-      );
-    }
+    const exposure = whyNotPrivate(path, found.mode);
+    if (exposure !== undefined) throw new KeyFileError(exposure);
     const buffer = Buffer.alloc(MAX_FILE_BYTES + 1);
     const length = await readFully(file.fd, buffer, 0);
     if (length > MAX_FILE_BYTES) throw new KeyFileError(`${path} is too large for a key file`);
-    const bytes = buffer.subarray(0, length);
-    if (isUtf16(bytes)) throw new KeyFileError(`${path} ${UTF16_ERROR}`);
-    return decodeTextFile(bytes);
+    return decodeTextFile(buffer.subarray(0, length), (fault) => new KeyFileError(`${path} ${fault}`));
   } catch (error) {
     throw error instanceof KeyFileError ? error : unusable(path, 'read', error);
   } finally {

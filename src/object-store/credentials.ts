@@ -4,7 +4,7 @@ import { join } from 'node:path';
 
 import { describeError, hasCode } from '../common/errors.js';
 import { pathExists, readWholeFile } from '../common/file-io.js';
-import { decodeTextFile, isUtf16, UTF16_ERROR } from '../common/text-file.js';
+import { decodeTextFile } from '../common/text-file.js';
 import { splitWords } from '../process/shell-words.js';
 import { StoreError } from './object-store.js';
 
@@ -150,8 +150,7 @@ async function fromFile(path: string, profile: string): Promise<S3Credentials> {
   const bytes = await readWholeFile(path).catch((error: unknown) => {
     throw unavailable(describeError(error));
   });
-  if (isUtf16(bytes)) throw unavailable(`${path} ${UTF16_ERROR}`);
-  const text = decodeTextFile(bytes);
+  const text = decodeTextFile(bytes, (fault) => unavailable(`${path} ${fault}`));
   if (text.trimStart().startsWith('{')) return fromJson(path, text);
   const values = new Map<string, string>();
   let section = profile;

@@ -1,7 +1,7 @@
 /** An S3 client for four operations. It sends only plain, signed requests, which every provider accepts. */
 import { createHash } from 'node:crypto';
-import { request as httpRequest, type IncomingHttpHeaders } from 'node:http';
-import { request as httpsRequest } from 'node:https';
+import { Agent as HttpAgent, request as httpRequest, type IncomingHttpHeaders } from 'node:http';
+import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
 import { setTimeout as delay } from 'node:timers/promises';
 
 import { ADDRESS_TIMEOUT } from '../common/address-timeout.js';
@@ -66,6 +66,14 @@ const MAX_RESPONSE_BYTES = 256 << 20;
 const MIN_BYTES_PER_MS = 32;
 /** The signer adds a key for each day and each secret. */
 const MAX_SIGNING_KEYS = 8;
+
+/** The global agents would use the proxy of the environment under NODE_USE_ENV_PROXY. */
+const IDLE_CONNECTIONS = { keepAlive: true, timeout: 5_000 };
+const HTTP = { send: httpRequest, agent: new HttpAgent(IDLE_CONNECTIONS) };
+const HTTPS = { send: httpsRequest, agent: new HttpsAgent(IDLE_CONNECTIONS) };
+
+/** The domains of the AWS partitions other than amazonaws.com, by the prefix of their regions. */
+const AWS_DOMAINS: Readonly<Record<string, string>> = { cn: 'amazonaws.com.cn', eusc: 'amazonaws.eu' };
 
 const CHECK_KEYS = 'Check the access key ID and the secret access key';
 const RENEW = 'Renew the credentials. A file or a command is read again without a restart';
@@ -270,7 +278,7 @@ export class S3Store implements ObjectStore {
 /** AWS prefers the bucket in the host name, but its certificate does not cover names with dots. */
 export function bucketUrl({ bucket, endpoint }: S3Location, region: string): string {
   if (endpoint !== undefined) return `${endpoint}/${bucket}`;
-  const host = `s3.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`;
+  const host = `s3.${region}.${AWS_DOMAINS[region.split('-', 1)[0] ?? ''] ?? 'amazonaws.com'}`;
   return /^[a-z\d-]+$/.test(bucket) ? `https://${bucket}.${host}` : `https://${host}/${bucket}`;
 }
 
@@ -304,7 +312,8 @@ function exchange(
   { body, signal, timeout_ms, is_retry }: Attempt,
 ): Promise<Response> {
   return new Promise((resolve, reject) => {
-    const request = (url.protocol === 'https:' ? httpsRequest : httpRequest)(url, {
+    const { send, agent } = url.protocol === 'https:' ? HTTPS : HTTP;
+    const request = send(url, {
       method,
       headers,
       signal,
@@ -313,7 +322,7 @@ function exchange(
       rejectUnauthorized: true,
       // MinIO closes the connection after a 412 without announcing it, which would fail the next request.
       // A retry avoids the idle connections too, because they may have failed for the same reason.
-      ...((is_retry || 'if-none-match' in headers) && { agent: false }),
+      agent: is_retry || 'if-none-match' in headers ? false : agent,
     });
     const fail = (error: Error): void => {
       clearTimeout(timer);

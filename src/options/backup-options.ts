@@ -9,8 +9,6 @@ export interface BackupOptions {
   readonly key_file?: string | undefined;
   /** A URL that the leader requests every minute while the backup is healthy. */
   readonly ping_url?: string | undefined;
-  /** Whether the node is started with `--restore-if-empty`. */
-  readonly restores_if_empty?: boolean | undefined;
   /** Whether the cluster manages a program, whose log verification replays. */
   readonly has_program?: boolean | undefined;
 }

@@ -47,6 +47,13 @@ export interface AgentOptions {
    * files.
    */
   readonly app_version?: string;
+  /** Confirms that the database of an application without snapshots contains only entries of this log. */
+  readonly app_adopt?: boolean;
+  /**
+   * Respond to each request with its value while no application is connected. By default, requests wait once the
+   * cluster has had an application.
+   */
+  readonly echo?: boolean;
   /**
    * Targets of outbound calls, as `NAME=COMMAND` or `NAME=URL`. A call is retried until it succeeds or is
    * refused.
@@ -66,12 +73,16 @@ export interface AgentOptions {
   readonly tiebreaker?: string | true;
   /** How long a failed voter must stay reachable before it votes again. Default: 25 leader timeouts. */
   readonly readmit_ms?: number;
+  /** Refuse writes until a cluster that was created with one voter has had a second. */
+  readonly awaits_voter?: boolean;
   /** Vote and store the log, but run no application and never lead. */
   readonly witness?: boolean;
   /** Continuous backup to S3 or a directory. All nodes need the same settings. */
   readonly backup?: BackupOptions | undefined;
-  /** While this node is the only voter, respond only after the backup has received the write. */
+  /** While this node is the only voter, respond only after the backup has received the write. Default: true. */
   readonly backup_sync?: boolean;
+  /** Run without `backup` although this node has had one. */
+  readonly backup_off?: boolean;
   /** Minimum journal growth between snapshots, in bytes. */
   readonly snapshot_log_bytes?: number;
   /** Resolves a host name to IP addresses. Default: the system resolver. */
@@ -95,7 +106,7 @@ export interface AgentOptions {
   readonly allow_remote_members?: boolean;
   /** Path of the cluster key file. If absent, the node does not authenticate clients or peers. */
   readonly key?: string;
-  /** The user as which the application runs, if its command switches users. Requires `key`. */
+  /** The user as which the application runs, if its command switches users, or `any`. Requires `key`. */
   readonly app_user?: string;
   /**
    * PEM files with a custom certificate and its private key, for clients that trust another CA. Requires
@@ -121,7 +132,7 @@ export interface AgentOptions {
    * leave them free.
    */
   readonly reserved_descriptors?: number;
-  /** Suppress the warning about running without a key. */
+  /** Allow a node without a key to listen on addresses that other machines can reach. */
   readonly insecure?: boolean;
   readonly limits?: Partial<ListenerLimits>;
   /** Size of new journal segments, in bytes. */
@@ -143,14 +154,6 @@ export interface AgentOptions {
 /** An invalid option. The message names the option, the problem and the remedy. */
 export class OptionError extends Error {
   override readonly name: string = 'OptionError';
-}
-
-/**
- * The `--http` address is unavailable, possibly only temporarily. Extends OptionError for compatibility with
- * programs written for 0.2.0 and earlier.
- */
-export class HttpAddressError extends OptionError {
-  override readonly name = 'ListenError';
 }
 
 /**

@@ -5,7 +5,7 @@ import { describeError } from '../common/errors.js';
 import { isPathError } from '../common/path-errors.js';
 import type { Address } from '../core/types/address.js';
 import { printable } from '../common/logging.js';
-import { registerCommand } from './command-arguments.js';
+import { registerCommand } from '../common/command-arguments.js';
 import { changedByShell, joinWords, shellSign, splitWords, withShell } from './shell-words.js';
 
 export interface CommandOptions {

@@ -3,6 +3,9 @@ import { promisify } from 'node:util';
 import { readWholeText } from '../common/file-io.js';
 import { utility } from '../common/utilities.js';
 
+/** The value of `--app-user` that admits every local process, for a system without the tables below. */
+export const ANY_USER = 'any';
+
 /** The kernel's tables of TCP connections. A client that uses an IPv6 socket appears in the second. */
 const TABLE = '/proc/net/tcp';
 const IPV6_TABLE = '/proc/net/tcp6';

@@ -201,9 +201,3 @@ function sumOfOther(effect: Other): number {
       return 0;
   }
 }
-
-/** Whether the digest of this effect depends on the wording of a message. */
-export function coversText(effect: Effect): boolean {
-  if (effect.type === 'reply') return effect.message.type === MessageType.Error;
-  return effect.type === 'note' || effect.type === 'step-down';
-}

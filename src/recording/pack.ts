@@ -6,7 +6,6 @@ import { decreeOf, type Decree, type Request } from '../core/types/decree.js';
 import { MESSAGE_NAMES, MESSAGES, MessageType, type Message } from '../core/types/message.js';
 import { decreeOfSystemEntry, systemEntryOf } from '../core/types/system-entry.js';
 import { textOf, type Value } from '../core/types/value.js';
-import { storedField, storedType } from './stored-names.js';
 
 /**
  * The JSON form of the core's data. null represents undefined, and an object whose only key starts with `$`
@@ -22,10 +21,8 @@ export interface PackedObject {
 export interface Tagged {
   readonly $map?: readonly (readonly [Packed, Packed])[];
   readonly $set?: readonly Packed[];
-  /** An EntryMap, preceded by a number that older releases read. */
-  readonly $entries?: readonly [number, ...(readonly [number, Packed])[]];
-  /** An EntryMap in recordings of older releases. */
-  readonly $pages?: readonly (readonly [number, Packed])[];
+  /** An EntryMap. */
+  readonly $entries?: readonly (readonly [number, Packed])[];
   readonly $bits?: readonly number[];
   /** A ResponseCache. */
   readonly $answers?: readonly (readonly [number, Packed])[];
@@ -34,9 +31,6 @@ export interface Tagged {
   /** A reference to an earlier object by its number, which preserves shared identity. */
   readonly $ref?: number;
 }
-
-/** The capacity that older releases expect for an EntryMap: a power of two. */
-const MAX_SLOTS = 16_384;
 
 /** Maps a value to its replacement. Equal values get equal replacements. */
 export type Redact = (value: string) => string;
@@ -57,7 +51,6 @@ class Packer {
 
   /** `name` is the property name under which `data` is stored. */
   pack(data: unknown, name: string): Packed {
-    if (typeof data === 'string' && name === 'type') return storedType(data);
     if (typeof data === 'string') return name === 'value' ? this.redact(data) : data;
     if (typeof data !== 'object' || data === null) return (data as Packed | undefined) ?? null;
     if (Array.isArray(data)) return data.map((one) => this.pack(one, name));
@@ -77,10 +70,7 @@ class Packer {
     const is_report = 'round' in data && 'request' in data;
     const packed = Object.entries(data).map(([name, held]: [string, unknown]): [string, Packed] => {
       const is_logged = is_report && name === 'value' && typeof held === 'string';
-      return [
-        storedField(name),
-        is_logged ? this.#valueOf(data.request as Request, held) : this.pack(held, name),
-      ];
+      return [name, is_logged ? this.#valueOf(data.request as Request, held) : this.pack(held, name)];
     });
     return Object.fromEntries(packed);
   }
@@ -125,7 +115,7 @@ class Packer {
       Array.from(all, ([key, held]) => [this.pack(key, ''), this.pack(held, '')]);
     if (data instanceof Map) return { $map: pairs(data) };
     if (data instanceof Set) return { $set: Array.from(data, (one) => this.pack(one, '')) };
-    if (data instanceof EntryMap) return { $entries: [MAX_SLOTS, ...pairs(data)] };
+    if (data instanceof EntryMap) return { $entries: pairs(data) };
     if (data instanceof EntrySet) return { $bits: [...data] };
     if (data instanceof ResponseCache) return { $answers: this.#responses(data) };
     // The iterables of a snapshot, which are read once: sessions, or responses with their entries.

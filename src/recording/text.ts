@@ -5,22 +5,20 @@ import { pack, type Packed, type Redact } from './pack.js';
 import { restorePart, splitState, type LargeName } from './large-collections.js';
 import type { Origin, RecordedNode, RecordedState, RecordedStep, Recording } from './recording.js';
 import { unpack } from './unpack.js';
-import { newAgent } from '../core/agent.js';
 import { INVARIANT_PREFIX } from '../core/state/invariants.js';
 
 /**
  * The file format of a recording is JSON lines: a header with this format number; the nodes and steps, each
  * node before its steps; and a line count, which reveals truncation.
  */
-export const RECORDING_FORMAT = 1;
+export const RECORDING_FORMAT = 2;
 
 /** The text is not a recording that this release can read. The message gives the location and a remedy. */
 export class RecordingError extends Error {
   override readonly name = 'RecordingError';
 }
 
-interface Head extends Omit<Origin, 'is_redacted'> {
-  readonly is_veiled: boolean;
+interface Head extends Origin {
   readonly recording: number;
 }
 
@@ -58,7 +56,7 @@ export class RecordingWriter {
       release,
       made,
       why: is_hidden ? withoutValues(why) : why,
-      is_veiled: is_redacted || is_hidden,
+      is_redacted: is_redacted || is_hidden,
     };
     this.write(`${JSON.stringify(head)}\n`);
   }
@@ -175,7 +173,7 @@ export function readRecording(text: string): Recording {
 type Part = Required<Pick<Line, 'more' | 'part'>>;
 
 function readHead(line: string): Origin {
-  const { recording, release, made, why, is_veiled: is_redacted } = parseHead(line);
+  const { recording, release, made, why, is_redacted } = parseHead(line);
   if (recording === RECORDING_FORMAT) {
     return {
       release: String(release),
@@ -254,23 +252,8 @@ function stateIn({ state }: Line, no: number, parts: readonly Part[]): () => Age
   return () => {
     const restored = unpackAt(no, state) as AgentState;
     for (const { more, part } of parts) restorePart(restored, more, unpackAt(no, part));
-    addMissing(restored, newAgent(restored.config));
     return restored;
   };
-}
-
-/** Fills in the properties that an earlier release did not have, with the values of a new agent. */
-function addMissing(held: object, fresh: object): void {
-  const known = held as Record<string, unknown>;
-  for (const [name, value] of Object.entries(fresh)) {
-    const own = known[name];
-    if (!(name in known)) known[name] = value;
-    else if (isPlain(own) && isPlain(value)) addMissing(own, value);
-  }
-}
-
-function isPlain(value: unknown): value is object {
-  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
 }
 
 function unpackAt(no: number, packed: Packed): unknown {

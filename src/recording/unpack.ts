@@ -4,7 +4,6 @@ import { ResponseCache } from '../core/collections/response-cache.js';
 import { entry as entryOf, type Entry } from '../core/types/ids.js';
 import { rawValue, textOf, type Value } from '../core/types/value.js';
 import type { Packed, PackedObject, Tagged } from './pack.js';
-import { restoredField, restoredType } from './stored-names.js';
 
 /** The inverse of `pack`. */
 export function unpack(packed: Packed): unknown {
@@ -17,31 +16,25 @@ class Unpacker {
 
   unpack(packed: Packed, name: string): unknown {
     if (packed === null) return undefined;
-    if (typeof packed === 'string' && name === 'type') return restoredType(packed);
     if (typeof packed !== 'object') return packed;
     if (isList(packed)) return packed.map((one) => this.unpack(one, name));
-    if (name === 'message') return this.#object(packed, name);
+    if (name === 'message') return this.#object(packed);
     if (name === 'request') return { ...packed };
     const [first = ''] = Object.keys(packed);
     if (first.startsWith('$')) return this.#tagged(packed);
     const place = this.#known.push(undefined) - 1;
-    const made = this.#object(packed, name);
+    const made = this.#object(packed);
     this.#known[place] = made;
     return made;
   }
 
-  #object({ late, ...packed }: PackedObject, parent: string): object {
-    const made = this.#plain(packed, parent);
+  #object({ late, ...packed }: PackedObject): object {
+    const made = this.#plain(packed);
     return late === true ? withRawValue(made as { readonly value: Value }) : made;
   }
 
-  #plain(packed: PackedObject, parent: string): object {
-    return Object.fromEntries(
-      Object.entries(packed).map(([stored, held]) => {
-        const name = restoredField(stored, parent);
-        return [name, this.unpack(held, name)];
-      }),
-    );
+  #plain(packed: PackedObject): object {
+    return Object.fromEntries(Object.entries(packed).map(([name, held]) => [name, this.unpack(held, name)]));
   }
 
   #tagged(packed: Tagged): unknown {
@@ -49,14 +42,12 @@ class Unpacker {
       all.map(([key, held]) => [this.unpack(key, '') as Key, this.unpack(held, '') as object]);
     if (packed.$map !== undefined) return new Map(pairs(packed.$map));
     if (packed.$set !== undefined) return new Set(packed.$set.map((one) => this.unpack(one, '')));
-    if (packed.$pages !== undefined) return new EntryMap(pairs<Entry>(packed.$pages));
     if (packed.$bits !== undefined) return bitsOf(packed.$bits);
     if (packed.$answers !== undefined) return new ResponseCache(packed.$answers.map(answerIn));
     if (packed.$late !== undefined) return rawValue(packed.$late);
     if (packed.$ref !== undefined) return this.#known[packed.$ref];
     if (packed.$entries === undefined) throw new TypeError(`unknown tag ${Object.keys(packed)[0] ?? ''}`);
-    const [, ...held] = packed.$entries;
-    return new EntryMap(pairs<Entry>(held));
+    return new EntryMap(pairs<Entry>(packed.$entries));
   }
 }
 

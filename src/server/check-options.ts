@@ -2,6 +2,7 @@ import { isIP } from 'node:net';
 import { isHostName } from '../keys/credentials-file.js';
 import { parseCalls } from '../app/calls/programs.js';
 import { OptionError, timesFrom, type AgentOptions } from '../options/options.js';
+import { refuseUnsafe, unsafeOptions } from '../options/unsafe-settings.js';
 import { openTiebreakerStore } from '../cluster/tiebreaker/open-store.js';
 
 /** Throws an OptionError for options that are invalid on any machine. Uses no files or ports. */
@@ -24,6 +25,7 @@ export function checkOptions(options: AgentOptions): void {
     throw new OptionError('--backup-sync: there is no backup; add --backup-to');
   }
   if (tiebreaker !== undefined) openTiebreakerStore(tiebreaker, backup?.url);
+  refuseUnsafe(...unsafeOptions(options));
 }
 
 function checkSecurityOptions({ key, app_user, tls_cert, tls_key, tls_names }: AgentOptions): void {

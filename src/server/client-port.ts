@@ -42,6 +42,7 @@ import { acceptsDone, type AgentOptions } from '../options/options.js';
 import type { ReplicationPeers } from '../cluster/program/node/replication-peers.js';
 import type { Members } from '../cluster/members/members.js';
 import { isMembersRequest, MemberRequests, type EntryDecisions } from '../cluster/member-requests.js';
+import { whyAwaitingVoter } from '../cluster/members/second-voter.js';
 import type { Peers } from '../cluster/members/peers.js';
 import { joined, MessageWriter, type Encoded } from '../wire/bytes/message-writer.js';
 import { asNewWrite } from '../app/time/pending-limit.js';
@@ -63,6 +64,7 @@ export interface ClientPortOptions {
   readonly before?: readonly Predecessor[] | undefined;
   /** The volume ids with which `--auto-init` created the cluster, if this node took part. */
   readonly founders?: readonly string[] | undefined;
+  readonly nonce?: string | undefined;
   readonly socket: AgentSocket;
   readonly security: Security;
   /** The sender address that the node puts in its messages. */
@@ -155,10 +157,12 @@ class ClientRequests {
     }
   }
 
-  /** Refuses a new write while the pending alarms and calls are at their limit. */
+  /** Refuses a new write while the pending alarms and calls are at their limit, or a second voter is awaited. */
   #refusesWrite(connection: ClientConnection, message: ClientMessage): boolean {
-    const { state, driver, whyFull } = this.#options;
-    const why = whyFull();
+    const { state, driver, options, whyFull } = this.#options;
+    // A program's files must be in the log before a second machine joins. Its proxy admits no client meanwhile.
+    const awaited = options.members_write ? undefined : whyAwaitingVoter(state.learner.membership, options);
+    const why = awaited?.text ?? whyFull();
     if (why === undefined || message.type !== MessageType.ClientRequest) return false;
     // Earlier messages of this batch may open the session or be the original of a retry.
     driver.settle();

@@ -73,6 +73,7 @@ import { nextConfiguration } from '../cluster/members/plan.js';
 import { nodePorts } from './node-ports.js';
 import type { StatusSource, Recovered } from './recovery.js';
 import { SNAPSHOT_LOG_BYTES } from '../cluster/snapshots/snapshot-scheduler.js';
+import { demandAudit } from './monitoring/audit/demand.js';
 import { nodeStatus, nodeConditions, type NodeSources } from './monitoring/node-status.js';
 import type { AgentStatus, CatchUpStatus } from './monitoring/status.js';
 import { stepDownText } from './monitoring/step-down-text.js';
@@ -93,6 +94,7 @@ import { journalPath } from '../journal/segment.js';
 import { FlushTimes } from '../cluster/members/flush-times.js';
 import { AppComponents } from '../app/components.js';
 import { ClusterComponents, type TiebreakerParts } from '../cluster/components.js';
+import { damageOf, fingerprintOf } from '../snapshots/fingerprint/fingerprint.js';
 import { SYSTEM_TIME } from '../common/time.js';
 
 /** The period of the work on the data directory that must not depend on commits. */
@@ -210,6 +212,7 @@ export class Node implements StatusSource {
       ...this.#recovered,
       peers: this.#peers,
       comparison: this.#app.comparison,
+      audits: this.#app.audits,
       versions: this.#app.versions,
       monitor: this.#monitor,
       list: () => this.#cluster.members.list(),
@@ -622,6 +625,7 @@ export class Node implements StatusSource {
       randomHex,
       here: this.#recovered.security.here,
       queries: { queryDigests, queryResponse, hasAnswered },
+      inspector: { fingerprintOf, damageOf },
       runCall: undefined,
       // The application writes a snapshot, and this process verifies and flushes it.
       watchProgress: () => watchActivity(process.pid),
@@ -640,6 +644,7 @@ export class Node implements StatusSource {
       peers: this.#peers,
       handover: this.#cluster.members.handover,
       attachments: this.#recovered.snapshots.attachments,
+      awaits_voter: options.awaits_voter === true,
       journal: identity.journal,
       applied: () => {
         const { summary } = this.#recovered.application;
@@ -669,14 +674,17 @@ export class Node implements StatusSource {
       attachments: this.#attachment_server,
       members: this.#cluster.members,
       decisions: {
-        rewrite: (entry) => this.#app.versions.rewrite(entry),
-        skip: (entry) => this.#app.skips.skip(entry),
+        audit: () => demandAudit(this.#sources),
+        rewrite: (entry) => this.#app.rewrite(entry),
+        accept: (version) => this.#app.versions.accept(version),
+        skip: (entry, accepts_loss) => this.#app.skips.skip(entry, accepts_loss),
       },
       peers: this.#peers,
       socket: this.#socket,
       replication: this.replication,
       before: identity.before,
       founders: identity.founders,
+      nonce: identity.nonce,
       limits: shareDescriptors(options).listener,
       self: nameOf(identity.agents, state.config.self),
       refused: this.#refused,

@@ -36,6 +36,7 @@ import { callPrograms } from '../app/calls/programs.js';
 import { UnansweredIndex } from '../app/upgrade/unanswered-index.js';
 import { Flushes } from '../journal/flushes.js';
 import { advertisedAddress, resolveListenAddress } from '../cluster/endpoint/listening.js';
+import { CLIENT_IDS_PER_ROUND } from '../core/types/message.js';
 import { publicClusterName } from '../cluster/members/member-lists.js';
 import { checkOptions } from './check-options.js';
 import { consumerOf } from '../options/consumer.js';
@@ -138,7 +139,7 @@ export async function recover(deps: RecoveryOptions): Promise<Recovered> {
   const disk_watch = new DiskWatch({ leader_timeout_ms: state.config.leader_timeout_ms, log });
   flushes.watch(disk_watch);
   cleanup.add(() => journal.close().finally(() => disk_watch.stop()));
-  const earlier = await note.begin(logLength(state), filesAtStart(state));
+  const earlier = await beginMetadata(note, state, options);
   if (isForgotten(state)) throw removalOf(state, identity, options);
   const began = journal.groups;
   await journal.writeStartRecord(state.learner.committed);
@@ -176,6 +177,21 @@ export async function recover(deps: RecoveryOptions): Promise<Recovered> {
   };
 }
 
+/** Records what this start shows about the application. Resolves to `Recovered.earlier`. */
+async function beginMetadata(
+  note: ApplicationMetadata,
+  state: AgentState,
+  options: AgentOptions,
+): Promise<Entry> {
+  const earlier = await note.begin(logLength(state), filesAtStart(state));
+  await note.keep({
+    // Without a record, an external application may have responded to the existing entries.
+    needs_app: options.app !== undefined || (note.needs_app ?? logLength(state) > 0),
+    ...(options.app_adopt === true && { is_unchecked: undefined }),
+  });
+  return earlier;
+}
+
 function logLength({ learner, acceptor }: AgentState): Entry {
   return entryOf(Math.max(learner.committed, acceptor.length));
 }
@@ -197,10 +213,12 @@ function firstState(identity: Identity, options: AgentOptions): AgentState {
     self: membersOf(identity).self,
     agents,
     cluster,
-    shown: publicClusterName({ agents, cluster }),
+    shown: publicClusterName({ agents, cluster }, identity.nonce),
+    skipped_ids: randomInt(CLIENT_IDS_PER_ROUND / 2),
     ...(joined && { joined: joined.membership }),
     has_app,
     ...(has_app && consumerOf(options).has_versions && { has_versions: true }),
+    ...(options.echo === true && { echoes: true }),
     ...(is_witness && { is_witness }),
     ...(options.retained_length !== undefined && { retained_length: options.retained_length }),
     app_follows: has_app && appPlace(identity, options) === 'all',
@@ -250,7 +268,7 @@ function readJournal(
 
 /**
  * The stored index is valid only while the node is down, so it is cleared now and stored again at shutdown. Call
- * this before the journal is opened, so that the index is stored after the journal's last write.
+ * this before the journal is opened, so that the index is stored after the journal is closed.
  */
 async function takeUnansweredIndex(
   note: ApplicationMetadata,
@@ -258,14 +276,9 @@ async function takeUnansweredIndex(
   cleanup: CleanupStack,
 ): Promise<{ unanswered_index: UnansweredIndex; onJournalRead: (journal: Journal) => void }> {
   const unanswered_index = new UnansweredIndex(state, note.silent_from, note.voters);
-  const stored_groups = note.groups;
-  let opened: Journal | undefined;
-  await note.keep({ silent_from: undefined, voters: undefined, groups: undefined });
-  cleanup.add(() => note.keep({ ...unanswered_index.stored, groups: opened?.groups ?? stored_groups }));
+  await note.keep({ silent_from: undefined, voters: undefined });
+  cleanup.add(() => note.keep(unanswered_index.stored));
   const onJournalRead = (journal: Journal): void => {
-    opened = journal;
-    // Releases 0.3.0 to 1.0.0 store the index without the number of groups.
-    if (stored_groups !== undefined && stored_groups !== journal.groups) unanswered_index.discardStored();
     // The start record is durable before a node responds, so a journal without a group was never used.
     if (journal.groups === 0) unanswered_index.onFirstStart();
   };

@@ -445,14 +445,16 @@ export class Snapshots {
   }
 
   /**
-   * Opens a snapshot for sending to a peer: the named one, or else the newest, provided that it is at `entry`
-   * or later.
+   * Opens a snapshot for sending to a peer: the named one, or else the result of `choose`, provided that it is at
+   * `entry` or later.
    */
-  async open(name: string, entry: Entry): Promise<OutgoingSnapshot | undefined> {
-    const stored = this.usable.find((one) => one.name === name) ?? this.newest;
+  async open(name: string, entry: Entry, choose = () => this.newest): Promise<OutgoingSnapshot | undefined> {
+    const stored = this.usable.find((one) => one.name === name) ?? choose();
     if (stored === undefined || stored.entry < entry) return undefined;
     // A file with an object list is small, so it can be verified before the first chunk is due.
-    if (stored.objects !== undefined && !(await this.#isIntact(stored.name))) return this.open(name, entry);
+    if (stored.objects !== undefined && !(await this.#isIntact(stored.name))) {
+      return this.open(name, entry, choose);
+    }
     if (stored.objects === undefined && stored.name === this.#last_sent) void this.#recheck(stored.name);
     this.#last_sent = stored.name;
     return OutgoingSnapshot.open(this.options.storage, this.options.directory, stored);
@@ -472,6 +474,14 @@ export class Snapshots {
       this.#logUnreadable(error instanceof JournalError ? error : unreadable(file, error));
     }
     this.#is_rechecking = false;
+  }
+
+  /** Removes the other snapshots of the newest one's entry, which a start could otherwise choose instead. */
+  async removeTwins(): Promise<void> {
+    const { newest } = this;
+    const twins = this.#complete.filter((stored) => stored !== newest && stored.entry === newest?.entry);
+    this.#complete = this.#complete.filter((stored) => !twins.includes(stored));
+    for (const { name } of twins) await this.#tryRemove(name);
   }
 
   /**

@@ -1,20 +1,16 @@
 import { expect } from 'chai';
-import { mkdtemp, mkdir, writeFile } from 'node:fs/promises';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { rehearse, type Rehearsal } from '../../src/backup/rehearsal.js';
 import { SnapshotRoundTrip } from '../../src/backup/snapshot-round-trip.js';
 import type { RecoverySource } from '../../src/backup/recovery-source.js';
-import { newAgent, recover, restore } from '../../src/core/agent.js';
-import { decreeOf, type Decree } from '../../src/core/types/decree.js';
-import { JournalSummaryBuilder } from '../../src/core/types/journal-summary.js';
-import { agentIndex, clientId, entry, requestNumber, round } from '../../src/core/types/ids.js';
+import type { Decree } from '../../src/core/types/decree.js';
+import { entry } from '../../src/core/types/ids.js';
 import { decreeOfSystemEntry } from '../../src/core/types/system-entry.js';
 import { PendingActions } from '../../src/app/stream/pending-actions.js';
-import { disk } from '../../src/journal/storage.js';
-import { appPath, nameOf, nodePath, snapshotsPath, writeNodePart } from '../../src/snapshots/files.js';
-import { addresses, config } from '../support/make.js';
 import { urlOf } from '../support/project.js';
 import { useTempDirectory } from '../support/temp-directory.js';
+import { mockBackup } from './mock-backup.js';
 
 /**
  * An application that adds `step` to a counter, and from 3 responds with `word`. `saved` is the expression that it
@@ -60,57 +56,11 @@ describe('a rehearsal', () => {
     return `node ${file}`;
   }
 
-  /** Creates a backup with these requests. If `first` is positive, it starts with a snapshot of the count `counted`. */
-  async function backup(
+  const backup = (
     values: readonly (string | Decree)[],
-    first = 0,
-    counted = 0,
-  ): Promise<RecoverySource> {
-    const directory = await mkdtemp(join(root(), 'backup-'));
-    const state = newAgent(config(0, 1));
-    const snapshots: string[] = [];
-    if (first > 0) {
-      const name = nameOf(entry(first), '00000000');
-      snapshots.push(name);
-      await mkdir(snapshotsPath(directory));
-      await writeFile(appPath(directory, name), String(counted));
-      const configuration = { cluster: 'c', format: 2 };
-      const snapshot = {
-        entry: entry(first),
-        configuration,
-        sessions: [],
-        floor: 0,
-        answers: [],
-      };
-      await writeNodePart(disk, nodePath(directory, name), { snapshot, app_bytes: 0, parts: [] });
-      restore(state, new JournalSummaryBuilder(), snapshot);
-    }
-    const stored = values.map((value, i) => {
-      const request = { id: clientId(1), no: requestNumber(i + 1), noset: false };
-      const decree = typeof value === 'string' ? decreeOf(request, value) : value;
-      const at = { entry: entry(first + i), round: round(0) };
-      recover(state, { verdict: 'accepted', ...at, owner: agentIndex(0), decree });
-      return { ...at, decree };
-    });
-    recover(state, { verdict: 'committed', committed: entry(first + values.length) });
-    const read: RecoverySource['read'] = (from, limit) =>
-      Promise.resolve(stored.slice(from - first, from - first + (limit?.entries ?? stored.length)));
-    const identity = { self: addresses(1)[0]!, agents: addresses(1), journal: 'j', cluster: 'c' };
-    const entries = async function* () {
-      yield await read(entry(first));
-    };
-    return {
-      journal: { batches: 0, notes: new Map() },
-      attachments: { run: () => Promise.resolve() },
-      directory,
-      identity,
-      state,
-      snapshots,
-      read,
-      entries,
-      close: async () => {},
-    };
-  }
+    first?: number,
+    counted?: number,
+  ): Promise<RecoverySource> => mockBackup(root(), values, first, counted);
 
   let old = '';
   let renamed = '';
@@ -127,7 +77,13 @@ describe('a rehearsal', () => {
 
   it('starts from the snapshot of a compacted log', async () => {
     const found = await rehearsed(await backup(['x', 'y'], 50, 7), old, old);
-    expect(found).to.deep.equal({ from: 50, compared: 2, different: 0, round_trip: { at: 51 } });
+    expect(found).to.deep.equal({
+      from: 50,
+      compared: 2,
+      different: 0,
+      versions: { outcome: 'equal' },
+      second_run: { at: 51, has_database: false, states: { outcome: 'equal', entry: 51 } },
+    });
     const other = await rehearsed(await backup(['x', 'y'], 50, 7), renamed, old);
     expect(other.first).to.include({ entry: 50, asked: 'x', told: 'many 8', answer: 'lots 8' });
   });
@@ -136,15 +92,15 @@ describe('a rehearsal', () => {
     const lossy = await program('forgetful', counter(1, 'many', 'Math.min(count, 1)'));
     const found = await rehearsed(await backup(['a', 'b', 'c', 'd', 'e', 'f']), lossy, old);
     expect(found).to.deep.include({ compared: 6, different: 0 });
-    expect(found.round_trip).to.deep.equal({
-      ...{ at: 3, asked: 'd' },
-      first: { entry: 3, without: 'many 4', answer: 'few' },
+    expect(found.second_run).to.deep.include({
+      at: 3,
+      first: { entry: 3, asked: 'd', without: 'many 4', answer: 'few' },
     });
   });
 
   it('bounds the responses that it stores for the round trip', () => {
-    expect(new SnapshotRoundTrip('state', entry(10), entry(20), undefined).at).to.equal(15);
-    expect(new SnapshotRoundTrip('state', entry(10), entry(99_999_999), undefined).at).to.equal(99_900_000);
+    expect(new SnapshotRoundTrip(entry(10), entry(20)).at).to.equal(15);
+    expect(new SnapshotRoundTrip(entry(10), entry(99_999_999)).at).to.equal(99_900_000);
   });
 
   it('passes the cluster time and alarms to the applications', async () => {

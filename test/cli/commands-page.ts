@@ -6,7 +6,7 @@ const INTRODUCTION = `# Commands
 This page lists every command and flag. The same text is available from \`--help\` and, after a global install, from \`man paxosd\`.
 \`HOST\` is an IPv4 address, a host name, or an IPv6 address in brackets.
 
-The page is generated: \`REWRITE=1 npm test -- test/cli/manual.test.ts\` updates it.`;
+The page is generated: \`REWRITE=1 npm test -- test/cli/manual.system.test.ts\` updates it.`;
 
 /** Generates docs/appendix/commands.md. `others` maps the package's other executables to their help. */
 export function commandsPage(

@@ -115,7 +115,12 @@ describe('an administrative command that fails', () => {
   it('is reported as definite only if its entry cannot be chosen later', async () => {
     const { state } = new OneAgent().lead();
     const errorFor = async (failure: CommandTimeout | string): Promise<unknown> => {
-      const decisions = { skip: () => Promise.resolve(failure), rewrite: () => Promise.resolve(undefined) };
+      const decisions = {
+        skip: () => Promise.resolve(failure),
+        audit: () => Promise.resolve({}),
+        accept: () => 'refused',
+        rewrite: () => Promise.resolve(undefined),
+      };
       const response = await responseTo({ around: { state, decisions } }, 'skip 7');
       return response.type === MessageType.Error && response.error.split(':')[0];
     };
@@ -223,17 +228,9 @@ describe('a move-program request', () => {
 });
 
 describe('a crash-program request', () => {
-  function withReleases(...releases: readonly (string | null)[]): Partial<MemberRequestsOptions> {
-    const members = releases.map((release, i) => ({ id: i + 1, presence: 'here', release }));
-    const crash = (member: number) => Promise.resolve({ ok: true, answer: { member, outage_ms: 7 } });
-    return {
-      members: { list: () => ({ members }) },
-      replication: { self: SELF, primary: { node: SELF }, crash },
-    } as never;
-  }
-
   it('is executed by the primary, with the authority of move-program', async () => {
-    const around = withReleases('0.8.0', '0.10.0', '1.0.0');
+    const crash = (member: number) => Promise.resolve({ ok: true, answer: { member, outage_ms: 7 } });
+    const around = { replication: { self: SELF, primary: { node: SELF }, crash } } as never;
     expect(await responseTo({ around }, 'crash-program 2')).to.include({
       value: '{"member":2,"outage_ms":7}',
     });
@@ -241,13 +238,5 @@ describe('a crash-program request', () => {
     expect(await responseTo({ around, is_local: false }, 'crash-program 2'))
       .to.have.property('error')
       .that.matches(/^not-allowed/);
-  });
-
-  it('is refused while any member runs an earlier release', async () => {
-    for (const release of ['0.7.0', null]) {
-      expect(await responseTo({ around: withReleases('0.8.0', '0.8.0', release) }, 'crash-program 2'))
-        .to.have.property('error')
-        .that.matches(/^change-refused: member 3 runs .* finish the upgrade/);
-    }
   });
 });

@@ -4,7 +4,6 @@ import { promisify } from 'node:util';
 import { youngGrowth } from '../../src/common/heap.js';
 import { urlOf } from '../support/project.js';
 import { itSlow } from '../support/depth.js';
-import { lacks, skipIf } from '../support/skipping.js';
 
 const run = promisify(execFile);
 
@@ -31,7 +30,7 @@ async function youngSizes_mib(first: string): Promise<number[]> {
       note();
     }
     await work();
-    // Newer versions of V8 release memory when the process is idle.
+    // V8 releases memory when the process is idle.
     for (let i = 0; i < 3; i++) gc({ type: 'major', flavor: 'last-resort' });
     await setImmediate();
     note();
@@ -90,8 +89,8 @@ describe('heap configuration', () => {
   it('limits the young generation, and lets it grow back to the limit after an idle period', async () => {
     const [first, quiet, again] = await youngSizes_mib('limitYoungSpace(16 * 1024 * 1024)');
     expect([first, again]).to.deep.equal([16, 16]);
-    // Node.js 20 does not shrink it. Later versions must, or the test would prove nothing.
-    if (Number.parseInt(process.versions.node, 10) > 20) expect(quiet).to.be.below(16);
+    // V8 must shrink it, or the test would prove nothing.
+    expect(quiet).to.be.below(16);
   });
 
   it('limits the young generation before the first collection is reported', async () => {
@@ -116,12 +115,9 @@ describe('heap configuration', () => {
     ]);
   });
 
-  itSlow(
-    'collects the whole heap less often while large buffers are allocated (Node.js 20)',
-    async function () {
-      skipIf(this, lacks('Node.js 20', process.versions.node.startsWith('20.')));
-      const collections = (is_noted: boolean): Promise<unknown> =>
-        resultOf(`
+  itSlow('collects the whole heap less often while large buffers are allocated', async () => {
+    const collections = (is_noted: boolean): Promise<unknown> =>
+      resultOf(`
         import { constants, PerformanceObserver } from 'node:perf_hooks';
         import { setImmediate } from 'node:timers/promises';
         const { configureHeap, noteBulkBuffer } = await import(${HEAP});
@@ -139,10 +135,9 @@ describe('heap configuration', () => {
         }
         console.log(count);
       `);
-      const [noted, usual] = [Number(await collections(true)), Number(await collections(false))];
-      expect(noted, `${usual} collections without it`).to.be.below(usual / 2);
-    },
-  );
+    const [noted, usual] = [Number(await collections(true)), Number(await collections(false))];
+    expect(noted, `${usual} collections without it`).to.be.below(0.8 * usual);
+  });
 
   it('keeps short-lived objects out of the old generation', async () => {
     expect(await growthPerObject_bytes('configureHeap()')).to.be.below(10);

@@ -30,7 +30,7 @@ function hasPendingTimer({ state, timers }: CoreNode): boolean {
 
 /**
  * Runs with faults, crashes the first `down` agents, and then runs without faults. If `older` is given, that agent is
- * downgraded to the first release and the others compact their logs.
+ * downgraded to a basic member and the others compact their logs.
  */
 function heal(
   seed: number,
@@ -148,7 +148,7 @@ describe('core, convergence after faults (spec.md, "Liveness")', function () {
     expect(changes, 'changes of voters').to.be.above(40);
   });
 
-  /** Runs clusters with one member downgraded to the first release. Returns how often that member became leader. */
+  /** Runs clusters with one member downgraded to a basic member. Returns how often that member became leader. */
   function serveBesideOlder(): number {
     let led = 0;
     for (let seed = FIRST_SEED; seed < FIRST_SEED + 30; seed++) {
@@ -165,7 +165,7 @@ describe('core, convergence after faults (spec.md, "Liveness")', function () {
     return led;
   }
 
-  itWithMutants('elects a working leader when one member has been downgraded to the first release', () => {
+  itWithMutants('elects a working leader when one member has been downgraded to a basic member', () => {
     expect(serveBesideOlder(), 'terms led by the downgraded member').to.be.above(0);
     expect(() => withMutant('releases_taken_for_one', serveBesideOlder)).to.throw();
   });

@@ -148,8 +148,10 @@ describe('core, request numbers (spec.md, "Exactly-once execution")', () => {
     it('is rejected even if the first response is no longer cached', () => {
       const one = new OneAgent(0, 3, { has_app: true })
         .lead()
+        .client(1, hello())
+        .client(1, ask(1, 'x'))
         .step({ type: 'app-attached', first: entry(1) });
-      expect(one.log('x', 1).replyTexts()).to.deep.equal(['1: answer-forgotten']);
+      expect(one.accept(0, 'x', one.session, 1).replyTexts()).to.deep.equal(['1: answer-forgotten']);
       expect(one.client(1, ask(1, 'other')).replyTexts()).to.deep.equal(['1: number-reused']);
     });
 

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Effect } from '../../src/core/types/effect.js';
 import { NO_REQUEST } from '../../src/core/types/decree.js';
 import {
@@ -76,10 +76,10 @@ describe('driver, durability gate (spec.md, "Durability")', () => {
     expect(released).to.have.length(65_537);
   });
 
-  it('releases every message once, in order and never early, for random flushes', () => {
+  it('releases every message once, in order and never early, for random flushes', async () => {
     // Each step has the journal's growth before the next message, and optionally the number of records flushed.
     const step = fc.record({ grows: fc.nat(2), flushes: fc.option(fc.nat(3000), { nil: undefined }) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), fc.integer({ min: 1, max: 100 }), (steps, burst) => {
         const released: number[] = [];
         let appended = 0;

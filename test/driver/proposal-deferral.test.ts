@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { DELAYED_MS } from '../../src/cluster/members/link-trials.js';
 import { CAUGHT_UP_ENTRIES } from '../../src/cluster/members/member-list.js';
 import { entry } from '../../src/core/types/ids.js';
@@ -190,7 +190,7 @@ describe('driver, deferred proposals (spec.md, "Deferred proposals")', () => {
     expect(leader.deferred).to.deep.equal([0, 3]);
   });
 
-  it('sends every message once, in order, and too soon for a follower to appear slow or behind', () => {
+  it('sends every message once, in order, and too soon for a follower to appear slow or behind', async () => {
     const step = fc.record({
       count: fc.oneof({ arbitrary: fc.constant(1), weight: 5 }, fc.integer({ min: 1, max: 20 })),
       wait_ms: fc.oneof({ arbitrary: fc.nat(2), weight: 10 }, fc.nat(30)),
@@ -199,7 +199,7 @@ describe('driver, deferred proposals (spec.md, "Deferred proposals")', () => {
     });
     expect(MAX_DEFERRAL_MS).to.be.below(DELAYED_MS / 10);
     expect(MAX_DEFERRED_ENTRIES).to.be.below(CAUGHT_UP_ENTRIES / 10);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 100, size: 'max' }), (steps) => {
         const leader = new Leader();
         for (const { count, wait_ms, voters, has_heartbeat } of steps) {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { agentIndex, entry, round } from '../../src/core/types/ids.js';
 import { MessageType } from '../../src/core/types/message.js';
 import type { JournalRecord } from '../../src/core/types/record.js';
@@ -36,8 +36,8 @@ function build(texts: readonly Encoded[], sequence = 7): Buffer {
 }
 
 describe('journal format (spec.md, "Durability")', () => {
-  it('decodes every encoded record unchanged', () => {
-    fc.assert(
+  it('decodes every encoded record unchanged', async () => {
+    await fc.assert(
       fc.property(RECORDS, (record) => {
         const text = encodeRecord(record, MEMBERS);
         expect(text).not.to.match(/[\n\0]/);
@@ -96,8 +96,8 @@ describe('journal format (spec.md, "Durability")', () => {
     );
   });
 
-  it('decodes every encoded group unchanged', () => {
-    fc.assert(
+  it('decodes every encoded group unchanged', async () => {
+    await fc.assert(
       fc.property(fc.array(RECORDS, { minLength: 1, maxLength: 20 }), fc.nat(), (records, sequence) => {
         const texts = records.map((record) => encodeRecord(record, MEMBERS));
         const bytes = build(texts, sequence);

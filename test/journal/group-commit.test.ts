@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { entry } from '../../src/core/types/ids.js';
 import { GROUP_HEADER_BYTES, lineBytes, MAX_RECORD_BYTES } from '../../src/journal/format.js';
 import { encodeRecord } from '../../src/journal/record-writer.js';
@@ -36,7 +36,7 @@ describe('group commit (spec.md, "Durability")', () => {
   it('recovers all appended records in order, for any grouping', async () => {
     const groups = fc.array(fc.array(RECORDS, { minLength: 1, maxLength: 5 }), { maxLength: 6 });
     await fc.assert(
-      fc.asyncProperty(groups, async (batches) => {
+      fc.property(groups, async (batches) => {
         const storage = await newDisk(16 * 1024);
         const opened = await Opened.on(storage, { segment_bytes: 16 * 1024 });
         for (const batch of batches) await opened.write(...batch);

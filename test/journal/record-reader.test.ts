@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { agentIndex, entry, round } from '../../src/core/types/ids.js';
 import {
   GROUP_HEADER_BYTES,
@@ -39,9 +39,9 @@ function isFromBytes(parsed: Parsed): boolean {
 describe('journal: fast path for records', () => {
   const reader = new RecordReader(MEMBERS);
 
-  it('decodes every record unchanged', () => {
+  it('decodes every record unchanged', async () => {
     let from_bytes = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(RECORDS, USUAL), (record) => {
         const text = encodeRecord(record, MEMBERS);
         const read = reader.read(lineOf(text));
@@ -73,8 +73,8 @@ describe('journal: fast path for records', () => {
     });
   });
 
-  it('agrees with the text parser on edited records', () => {
-    fc.assert(
+  it('agrees with the text parser on edited records', async () => {
+    await fc.assert(
       fc.property(fc.oneof(RECORDS, USUAL), edits, (record, edit) => {
         const line = lineOf(edited(encodeRecord(record, MEMBERS), edit).replaceAll('\n', ' '));
         expect(plain(reader.read(line))).to.deep.equal(plain(parseRecord(line.text, MEMBERS)));

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Address } from '../../src/core/types/address.js';
 import type { Decree } from '../../src/core/types/decree.js';
 import {

@@ -13,7 +13,7 @@ import { TestCredentials } from '../support/credentials.js';
 import { NO_RETRIES, S3_ENV } from '../support/minio.js';
 import { withoutTlsVerification } from './guards.js';
 
-/* guards.ts covers connections between agents, and test/cli/post.test.ts covers outbound calls. */
+/* guards.ts covers connections between agents, and test/cli/commands/post.system.test.ts covers outbound calls. */
 describe('keys, with NODE_TLS_REJECT_UNAUTHORIZED=0', () => {
   const [ours, theirs] = [new TestCredentials(), new TestCredentials()];
   const servers: Server[] = [];

@@ -169,7 +169,7 @@ describe('keys, the key file', () => {
     for (const [name, variant] of Object.entries(utf16Variants(`${KNOWN}\n`))) {
       await writeFile(path, variant, { mode: 0o600 });
       expect(await refusal(readKeyring(path)), name).to.include(
-        `${path} is encoded as UTF-16; save it as UTF-8`,
+        `${path} is not UTF-8 text; save it as UTF-8`,
       );
     }
   });

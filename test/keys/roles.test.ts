@@ -9,8 +9,10 @@ import { messagesByType } from '../wire/arbitraries.js';
 const PERMISSIONS: readonly (readonly [text: string, ...roles: ('anybody' | Role)[]])[] = [
   ['{"type":0}', 'anybody', ...ROLES],
   ['{"type":7,"request":{"id":65537,"no":1,"value":"x"}}', 'write', 'operate'],
-  ['{"type":7,"request":{"noset":true},"entry":3}', ...ROLES],
-  ['{"type":7,"request":{"no":1,"value":"x"},"read":true}', ...ROLES],
+  ['{"type":7,"request":{"noset":true},"entry":3}', 'write', 'operate'],
+  ['{"type":7,"request":{"noset":true},"entry":3,"read":true}', 'write', 'operate'],
+  ['{"type":7,"request":{"noset":true,"entry":9007199254740991}}', 'read', 'write', 'app', 'operate'],
+  ['{"type":7,"request":{"no":1,"value":"x"},"read":true}', 'read', 'write', 'app', 'operate'],
   ['{"type":7,"request":{"noset":true},"members":"list"}', ...ROLES],
   ['{"type":7,"request":{"noset":true},"members":"join 10.0.0.4:7001"}', ...ROLES],
   ['{"type":7,"request":{"noset":true},"members":"remove 2"}', 'operate'],
@@ -18,7 +20,7 @@ const PERMISSIONS: readonly (readonly [text: string, ...roles: ('anybody' | Role
   // This is not a query, so it would be logged regardless of `members`.
   ['{"type":7,"request":{"no":1,"value":"x"},"members":"list"}', 'write', 'operate'],
   ['{"type":11}', 'write', 'operate'],
-  ['{"type":13}', ...ROLES],
+  ['{"type":13}', 'app', 'operate'],
   ['{"type":14,"entry":3,"value":"x"}', 'app', 'operate'],
   ['{"type":15}', 'operate'],
 ];
@@ -39,11 +41,12 @@ describe('keys, roles', () => {
     }
   });
 
-  it('requires the operate role for all other message types', () => {
+  it('requires the operate role for all other message types', async () => {
     const known = new Set(PERMISSIONS.map(([text]) => (JSON.parse(text) as { type: number }).type));
     const others = messagesByType.filter((_, type) => !known.has(type));
     expect(others.length + known.size).to.equal(MESSAGE_NAMES.length);
-    for (const message of others.flatMap((some) => fc.sample(some, 5))) {
+    const samples = await Promise.all(others.map((some) => fc.sample(some, { numRuns: 5 })));
+    for (const message of samples.flat()) {
       expect(permittedRoles(message)).to.deep.equal(['operate']);
     }
   });

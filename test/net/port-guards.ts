@@ -25,17 +25,17 @@ export type PortGuard = (open: OpenPort, call: Callers) => Promise<void>;
 type Permission = readonly [message: object, ...roles: readonly Role[]];
 
 const ALL = ['read', 'write', 'app', 'operate'] as const;
-const QUERY = { type: 7, request: { noset: true }, entry: 3 };
+const READ = { type: 7, request: { no: 1, value: 'x' }, read: true };
 
 /** The client messages and the roles that may send each (spec.md, "Tokens"). All other types are forbidden. */
 const PERMISSIONS: readonly Permission[] = [
-  [QUERY, ...ALL],
-  [{ type: 7, request: { no: 1 }, value: 'x', read: true }, ...ALL],
+  [{ type: 7, request: { noset: true }, entry: 3 }, 'write', 'operate'],
+  [READ, ...ALL],
   [{ type: 7, request: { noset: true }, members: 'list' }, ...ALL],
   [{ type: 7, request: { noset: true }, members: 'remove 2' }, 'operate'],
   [{ type: 7, request: { id: 65537, no: 1 }, value: 'x' }, 'write', 'operate'],
   [{ type: 11 }, 'write', 'operate'],
-  [{ type: 13 }, ...ALL],
+  [{ type: 13 }, 'app', 'operate'],
   [{ type: 14, entry: 3, value: 'x' }, 'app', 'operate'],
   [{ type: 15 }, 'operate'],
 ];
@@ -82,7 +82,7 @@ export const everyTypeByEveryRole: PortGuard = async (open, call) => {
         expect(received, label).to.eql(is_accepted ? [(message as Typed).type] : []);
       };
       if (role !== undefined) {
-        const shown = await responsesTo(caller, { ...QUERY, token: tokenFor(guard, role) });
+        const shown = await responsesTo(caller, { ...READ, token: tokenFor(guard, role) });
         expect(shown).to.eql(['received']);
       }
       expect(await responsesTo(caller, { type: 0 })).to.eql([]);
@@ -124,7 +124,7 @@ export const idleUnauthenticated: PortGuard = async (open, call) => {
   }
   for (let i = 0; i < 4; i++) {
     const client = await call.tls(listener.address, guard);
-    const responses = await responsesTo(client, { ...QUERY, token: tokenFor(guard, 'read') });
+    const responses = await responsesTo(client, { ...READ, token: tokenFor(guard, 'read') });
     expect(responses).to.eql(['received']);
   }
   expect([listener.connections, listener.is_full]).to.eql([4, true]);
@@ -143,11 +143,11 @@ export const revokedMeanwhile: PortGuard = async (open, call) => {
     [busy, 'billing'],
     [other, 'shop'],
   ] as const) {
-    expect(await responsesTo(one, { ...QUERY, token: tokenFor(guard, 'read', name) })).to.eql(['received']);
+    expect(await responsesTo(one, { ...READ, token: tokenFor(guard, 'read', name) })).to.eql(['received']);
   }
   received.length = 0;
   guard.keyring = { ...guard.keyring, revoked: new Set(['billing']) };
-  busy.send(QUERY);
+  busy.send(READ);
   expect(await busy.lines.next()).to.have.property(
     'error',
     'not-allowed: the token of "billing" was revoked',
@@ -158,7 +158,7 @@ export const revokedMeanwhile: PortGuard = async (open, call) => {
     .that.matches(/was revoked$/);
   await Promise.all([busy.closed, idle.closed]);
   expect(received).to.eql([]);
-  expect(await responsesTo(other, QUERY)).to.eql(['received']);
+  expect(await responsesTo(other, READ)).to.eql(['received']);
 };
 
 export const ACKNOWLEDGEMENT = {

@@ -7,8 +7,6 @@ export const PICTURES = `${PROJECT}docs/pictures`;
 const FILE = `${PICTURES}/records.json`;
 
 export interface PictureRecord {
-  /** The version of the build that was photographed. */
-  readonly release: string;
   /** The section headings of a status page. */
   readonly headings: readonly string[];
 }

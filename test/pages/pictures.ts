@@ -1,6 +1,5 @@
 import { mkdir } from 'node:fs/promises';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
-import { VERSION } from '../../src/index.js';
 import { laboratoryFile } from '../../src/server/http/laboratory.js';
 import { startBrowser } from '../support/browser.js';
 import { Cluster } from '../support/cluster.js';
@@ -50,7 +49,7 @@ async function save(name: string, pages: readonly Named[]): Promise<void> {
     await page.screenshot({ path: `${PICTURES}/${name}-${size}.png`, fullPage: true });
     if (size !== 'wide') continue;
     const headings = await page.locator('.view h2').allTextContents();
-    writeRecord(name, { release: VERSION, headings });
+    writeRecord(name, { headings });
   }
 }
 

@@ -1,10 +1,7 @@
-import { readFileSync } from 'node:fs';
 import { expect } from 'chai';
-import { urlOf } from '../support/project.js';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { newAgent, recover } from '../../src/core/agent.js';
 import { snapshotOf } from '../../src/core/safety/installation.js';
-import { EntryMap } from '../../src/core/collections/entry-map.js';
 import { DEFAULT_TIMES, type AgentConfig } from '../../src/core/state/state.js';
 import type { Event } from '../../src/core/types/event.js';
 import { agentIndex, clientId, connectionId, entry, requestNumber, round } from '../../src/core/types/ids.js';
@@ -96,8 +93,8 @@ describe('recordings', () => {
     expect(textOf([...states.values()][0]!)).to.equal(textOf(state));
   });
 
-  it('preserves every message except for its token', () => {
-    fc.assert(
+  it('preserves every message except for its token', async () => {
+    await fc.assert(
       fc.property(anyEvent, (event) => {
         const packed = JSON.stringify(pack(event));
         expect(unpack(JSON.parse(packed) as Packed)).to.deep.equal(withoutToken(event));
@@ -105,44 +102,6 @@ describe('recordings', () => {
       }),
       { numRuns: 300 },
     );
-  });
-
-  it('reads entry maps of older releases, and writes them in a compatible form', () => {
-    const pairs = [[5, { ticks: 1 }]] as const;
-    const written: Packed[] = [{ $pages: pairs }, { $entries: [512, ...pairs] }];
-    for (const older of written) {
-      const map = unpack(older);
-      expect(map).to.be.instanceOf(EntryMap).and.to.have.property('size', 1);
-      expect(pack(map)).to.deep.equal({ $entries: [16_384, ...pairs] });
-    }
-  });
-
-  it('replays a recording of release 0.2.0', () => {
-    const recording = readRecording(readFileSync(urlOf('test/recording/release-0.2.0.recording'), 'utf8'));
-    expect(recording.steps).to.have.length(52);
-    expect(replayAll(recording).differences).to.deep.equal([]);
-  });
-
-  it('replays a recording of release 0.3.0 although messages have been reworded since', () => {
-    const recording = readRecording(readFileSync(urlOf('test/recording/release-0.3.0.recording'), 'utf8'));
-    expect(replayAll(recording).differences).to.deep.equal([]);
-    // Texts are still compared for later releases, and effects for all releases.
-    expect(replayAll({ ...recording, release: '0.4.0' }).differences).to.have.length(3);
-    const steps = recording.steps.filter((_, index) => index !== 4);
-    expect(replayAll({ ...recording, steps }).differences).to.have.length(1);
-  });
-
-  it('replays a recording of release 0.4.0, and writes its fields under the same names', () => {
-    const text = readFileSync(urlOf('test/recording/release-0.4.0.recording'), 'utf8');
-    const recording = readRecording(text);
-    expect(replayAll(recording).differences).to.deep.equal([]);
-    expect(recording.nodes.map(({ begin }) => begin().proposer.term?.in_flight.size)).to.include(1);
-
-    const written = writeRecording(recording);
-    const eventsIn = (lines: string): string[] => lines.match(/"event":.*/g) ?? [];
-    const fieldsIn = (lines: string): string[] => [...new Set(lines.match(/"\w+":/g))];
-    expect(eventsIn(written)).to.deep.equal(eventsIn(text));
-    expect(fieldsIn(written)).to.include.members(fieldsIn(text)).and.not.include('"term":');
   });
 
   it('reports the line number and cause for an invalid recording', async () => {
@@ -162,8 +121,8 @@ describe('recordings', () => {
     expect(refused(text)).to.equal('nothing is wrong');
     expect(refused('')).to.match(/^not a recording; create one with "paxosd record"/);
     expect(refused('{"type":1}\n')).to.match(/^not a recording/);
-    expect(refused('{"recording":2,"release":"9.0.0"}\n')).to.match(
-      /release 9\.0\.0 in format 2, but this release reads/,
+    expect(refused('{"recording":1,"release":"1.1.0"}\n')).to.match(
+      /release 1\.1\.0 in format 1, but this release reads/,
     );
     expect(refused(lines[0]!)).to.match(/^line 1: the recording is truncated/);
     expect(refused(lines.slice(0, -2).join('\n'))).to.match(/is truncated/);

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { valueCost } from '../../src/core/types/limits.js';
 import { decreeOfSystemEntry, systemEntryOf } from '../../src/core/types/system-entry.js';
 import { pack } from '../../src/recording/pack.js';
@@ -8,8 +8,8 @@ import { EVERY } from '../support/depth.js';
 import { anyString, valueLike } from '../wire/arbitraries.js';
 
 describe('recordings, redaction of values', () => {
-  it('preserves the length, encoded size and cost of any value', () => {
-    fc.assert(
+  it('preserves the length, encoded size and cost of any value', async () => {
+    await fc.assert(
       fc.property(fc.oneof(anyString, valueLike), (value) => {
         const redacted = newRedaction()(value);
         const weigh = (text: string): number[] => [

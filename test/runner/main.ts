@@ -1,16 +1,16 @@
 /**
- * The test commands of package.json: `main.js COMMAND [PATH...] [MOCHA OPTIONS]`. Each command has its default files,
- * its runtime and its depth. Paths replace the default files. See CONTRIBUTING.md, "Running the tests".
+ * The test commands of package.json: `main.js COMMAND [PATH...] [MOCHA OPTIONS]`. Each command has its default files
+ * and its depth. Paths replace the default files. See CONTRIBUTING.md, "Running the tests".
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join, relative, resolve } from 'node:path';
+import { join, relative, resolve } from 'node:path';
 import { OMITTED_VARIABLE } from '../support/depth.js';
 import { PROJECT } from '../support/project.js';
-import { bundledRuntime } from './bundled-runtime.js';
-import { allTestFiles, compiledPath, filesOfPart, selectFiles, summarize } from './parts.js';
+import { needsBuild } from './needs-build.js';
+import { allTestFiles, compiledPath, filesOfPart, selectFiles, sourcePath, summarize } from './parts.js';
 
 const MOCHA = join(PROJECT, 'node_modules/mocha/bin/mocha.js');
 
@@ -22,6 +22,9 @@ const NEEDS_SERIAL = /--dry-run|--no-parallel|(--jobs|-j)[ =][01]\b/;
 
 /** A line per directory. Mocha's default, a line per test, suits a selection. */
 const BY_DIRECTORY = ['--reporter', './dist/test/support/reporter.js'];
+
+/** As `.mocharc.json`, which names the compiled set-up. */
+const FROM_SOURCE = ['--no-config', '--require', './test/support/environment.ts', '--timeout', '60000'];
 
 interface Selection {
   /** The test files that the paths name, or undefined without paths. */
@@ -47,7 +50,13 @@ const COMMANDS: Readonly<Record<string, TestCommand>> = {
 };
 
 async function runChecksAndQuickTests(selection: Selection): Promise<number> {
-  for (const script of selection.files === undefined ? ['types', 'lint'] : []) {
+  const { files, mocha_options } = selection;
+  const sources = files?.map(sourcePath) ?? [];
+  if (sources.length === 1 && !sources.some(needsBuild)) {
+    return run(process.execPath, ['--import', 'tsx', MOCHA, ...FROM_SOURCE, ...mocha_options, ...sources]);
+  }
+  // The check of the types includes the build.
+  for (const script of files === undefined ? ['types', 'lint'] : ['build']) {
     const code = await run('npm', ['run', '--silent', script]);
     if (code !== 0) return code;
   }
@@ -55,7 +64,7 @@ async function runChecksAndQuickTests(selection: Selection): Promise<number> {
 }
 
 async function runQuickTests(selection: Selection): Promise<number> {
-  const { code, slow_count } = await runInParallel(process.execPath, selection, filesOfPart('quick'));
+  const { code, slow_count } = await runInParallel(selection, filesOfPart('quick'));
   printOmitted(selection, slow_count, [
     'npm run test:system',
     'tests that are slower, or need other programs, root, the Git history or a registry:',
@@ -65,15 +74,8 @@ async function runQuickTests(selection: Selection): Promise<number> {
 }
 
 async function runSystemTests(selection: Selection): Promise<number> {
-  const runtime = bundledRuntime();
-  const node = 'node' in runtime ? runtime.node : process.execPath;
-  process.stdout.write('Node.js ');
-  await run(node, ['--version']);
-  const { code, slow_count } = await runInParallel(node, selection, filesOfPart('system'));
+  const { code, slow_count } = await runInParallel(selection, filesOfPart('system'));
   printOmitted(selection, slow_count, ['npm test', 'the types, the lint and the quick tests']);
-  if ('missing' in runtime) {
-    print(`  The tests ran on this machine's Node.js. The bundled runtime needs ${runtime.missing}.\n`);
-  }
   return code;
 }
 
@@ -84,12 +86,7 @@ function runEveryTest({ files = allTestFiles(), mocha_options }: Selection): Pro
   return run(process.execPath, [MOCHA, ...options, ...files.map(compiledPath)], { FAULTS });
 }
 
-/** Tests start nodes with their own executable or with `node` from PATH, so both are the given runtime. */
-async function runInParallel(
-  node: string,
-  selection: Selection,
-  defaults: readonly string[],
-): Promise<Result> {
+async function runInParallel(selection: Selection, defaults: readonly string[]): Promise<Result> {
   const { files = defaults, mocha_options } = selection;
   const has_reporter = mocha_options.some((option) => /^(-R|--reporter(=.*)?)$/.test(option));
   const options = [
@@ -97,13 +94,12 @@ async function runInParallel(
     ...(selection.files === undefined && !has_reporter ? BY_DIRECTORY : []),
     ...mocha_options,
   ];
-  const env = node === process.execPath ? {} : { PATH: `${dirname(node)}:${process.env['PATH'] ?? ''}` };
   const directory = mkdtempSync(join(tmpdir(), 'paxosd-omitted-'));
   try {
     const omitted = join(directory, 'titles');
     writeFileSync(omitted, '');
     const words = [MOCHA, ...options, ...files.map(compiledPath)];
-    const code = await run(node, words, { ...env, [OMITTED_VARIABLE]: omitted });
+    const code = await run(process.execPath, words, { [OMITTED_VARIABLE]: omitted });
     return { code, slow_count: readFileSync(omitted, 'utf8').split('\n').length - 1 };
   } finally {
     rmSync(directory, { recursive: true });

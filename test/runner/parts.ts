@@ -1,6 +1,7 @@
 /**
- * Divides the test files between `npm test` and `npm run test:system`. Every file is in exactly one part: that of its
- * longest path in `PARTS`, or the quick part if none matches. A new file therefore needs no entry to be run.
+ * Divides the test files between `npm test` and `npm run test:system`. The latter runs those in `test/system`, and
+ * those that end in `.system.test.ts` because they need Python, a compiler, the Git history or a registry, or take more
+ * than a few seconds of CPU time.
  */
 import { filesBelow } from '../project/codebase/source-files.js';
 
@@ -11,91 +12,10 @@ const ENDING = '.test.ts';
 /** The directories of `test` that group other subjects than `src` (test/README.md). */
 export const GROUPS = ['system', 'tools', 'project'];
 
-/**
- * Directories and files, relative to `test` and without the ending. A file belongs in the system part if it needs
- * Python, a compiler, the Git history or a registry, or takes more than a few seconds of CPU time.
- */
-export const PARTS: Readonly<Record<string, Part>> = {
-  // Real nodes, other languages and external programs.
-  backup: 'system',
-  'project/bench': 'system',
-  cli: 'system',
-  system: 'system',
-  'project/clients': 'system',
-  'tools/conform': 'system',
-  'project/examples': 'system',
-  'tools/mutants': 'system',
-  pages: 'system',
-  'project/codebase/linters': 'system',
-
-  // The real failovers of `npm test`, and a short simulation.
-  'system/simulator/command': 'quick',
-  'system/integration/failover': 'quick',
-  'system/integration/keep-failover': 'quick',
-
-  // These pages are executed. The other tests of the documentation only read it.
-  'project/docs/bank': 'system',
-  'project/docs/gateway': 'system',
-  'project/docs/quick-starts': 'system',
-  'project/docs/readme': 'system',
-  'project/docs/recipes': 'system',
-  'project/docs/tutorials': 'system',
-
-  // Most tests of replication write SQLite databases with Python.
-  keep: 'system',
-  'keep/common/log-entries': 'quick',
-  'keep/common/poller': 'quick',
-  'keep/databases/database-names': 'quick',
-  'keep/directory/attachments': 'quick',
-  'keep/directory/directory-marker': 'quick',
-  'keep/directory/extract': 'quick',
-  'keep/directory/failed-flush': 'quick',
-  'keep/directory/kept-directory': 'quick',
-  'keep/directory/readiness': 'quick',
-  'keep/directory/unusual-files': 'quick',
-  'keep/model/model': 'quick',
-  'keep/primary/candidates': 'quick',
-  'keep/primary/idle-primary': 'quick',
-  'keep/primary/local-failures': 'quick',
-  'keep/primary/log-client': 'quick',
-  'keep/primary/lost-epochs': 'quick',
-  'keep/primary/migration': 'quick',
-  'keep/primary/pause-reporter': 'quick',
-  'keep/primary/primary-monitor': 'quick',
-  'keep/primary/slow-primary': 'quick',
-  'keep/primary/state-machine': 'quick',
-  'keep/program/files/volume-monitor': 'quick',
-  'keep/program/health/client-traffic': 'quick',
-  'keep/program/health/exposed-ports': 'quick',
-  'keep/program/health/health-check': 'quick',
-  'keep/program/locks/marker': 'quick',
-  'keep/program/paths/program-paths': 'quick',
-  'keep/program/paths/unreplicated-files': 'quick',
-  'keep/proxy': 'quick',
-  'keep/proxy/peers': 'system',
-  'keep/proxy/slow-clients': 'system',
-  'keep/replica/control': 'quick',
-  'keep/stats': 'quick',
-
-  // Sweeps, searches and large inputs.
-  'cluster/tiebreaker/claim': 'system',
-  'common/child-memory': 'system',
-  'core/long-campaign': 'system',
-  'journal/crash': 'system',
-  'journal/damage': 'system',
-  'journal/entry-index': 'system',
-  'journal/system-faults': 'system',
-  'net/fetch-log': 'system',
-  'runner/seeded': 'system',
-  'server/recorder': 'system',
-  'snapshots/sparse-objects': 'system',
-  'snapshots/system-faults': 'system',
-  'wire/malformed-input': 'system',
-};
-
 /** These start first, so that no worker begins a long file when the others have nothing left to do. */
 const LONG_RUNNING = [
-  'project/clients/transcript',
+  'project/clients/transcript.system',
+  'smoke',
   'system/faults',
   'system/integration',
   'tools/mutants',
@@ -110,27 +30,38 @@ export function allTestFiles(): string[] {
   return [...new Set([...long, ...names])];
 }
 
-export function partOf(name: string, parts = PARTS): Part {
-  const [longest = ''] = Object.keys(parts)
-    .filter((path) => isWithin(name, path))
-    .sort((a, b) => b.length - a.length);
-  return parts[longest] ?? 'quick';
+export function partOf(name: string): Part {
+  return isWithin(name, 'system') || name.endsWith('.system') ? 'system' : 'quick';
 }
 
 export function filesOfPart(part: Part): string[] {
   return allTestFiles().filter((name) => partOf(name) === part);
 }
 
-/** The test files at or below project-relative paths, of the source or of the build. Throws if a path has none. */
+/**
+ * The test files at or below project-relative paths, of the source or of the build. A path in `src` selects its
+ * mirror in `test`. Throws if a path has none.
+ */
 export function selectFiles(paths: readonly string[]): string[] {
   const names = allTestFiles();
   const selected = paths.flatMap((path) => {
-    const source = path.replace(/^dist\//, '').replace(/\.test\.js$/, ENDING);
-    const found = names.filter((name) => isWithin(`test/${name}${ENDING}`, source));
-    if (found.length === 0) throw new Error(`"${path}" is not a test file, or a directory that contains one`);
-    return found;
+    const wanted = path.replace(/^(dist\/)?(src|test)(\/|$)/, '').replace(/(\.system)?(\.test)?\.[jt]s$/, '');
+    const is_file = /\.[jt]s$/.test(path);
+    const found = names.filter((name) =>
+      is_file ? name.replace(/\.system$/, '') === wanted : wanted === '' || name.startsWith(`${wanted}/`),
+    );
+    if (found.length > 0) return found;
+    throw new Error(
+      path.startsWith('src/')
+        ? `"${path}" has no test of its own. Name its directory, or a file in test`
+        : `"${path}" is not a test file, or a directory that contains one`,
+    );
   });
   return [...new Set(selected)];
+}
+
+export function sourcePath(name: string): string {
+  return `test/${name}${ENDING}`;
 }
 
 export function compiledPath(name: string): string {

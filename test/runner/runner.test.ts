@@ -4,7 +4,8 @@ import { join } from 'node:path';
 import { PROJECT, runToEnd } from '../support/process.js';
 import { reasonIn } from '../support/skipping.js';
 import { useTempDirectory } from '../support/temp-directory.js';
-import { allTestFiles, filesOfPart, GROUPS, isWithin, partOf, PARTS, selectFiles } from './parts.js';
+import { needsBuild } from './needs-build.js';
+import { allTestFiles, filesOfPart, GROUPS, partOf, selectFiles, sourcePath } from './parts.js';
 
 describe('the test runner', () => {
   it('puts every test file in exactly one part', () => {
@@ -17,6 +18,7 @@ describe('the test runner', () => {
       ...readdirSync(`${PROJECT}src`),
       ...GROUPS,
       'runner',
+      'smoke',
       'support',
       'README.md',
       'testing.md',
@@ -24,16 +26,21 @@ describe('the test runner', () => {
     expect(readdirSync(`${PROJECT}test`).filter((name) => !allowed.includes(name))).to.deep.equal([]);
   });
 
-  it('takes the part of the longest matching path, or else the quick one', () => {
-    const parts = { keep: 'system', 'keep/proxy': 'quick', 'keep/proxy/peers': 'system' } as const;
-    const names = ['keep/model', 'keep/proxy/http', 'keep/proxy/peers', 'keep/proxy-flags', 'keeper/new'];
-    expect(names.map((name) => partOf(name, parts)).join(' ')).to.equal('system quick system system quick');
+  it('takes the part from the suffix, or from the directory of the whole system', () => {
+    const names = ['keep/proxy/peers.system', 'system/faults/disks', 'keep/system', 'systemd/unit'];
+    expect(names.map(partOf).join(' ')).to.equal('system system quick quick');
   });
 
-  it('lists only paths that contain a test file', () => {
-    const names = allTestFiles();
-    const stale = Object.keys(PARTS).filter((path) => !names.some((name) => isWithin(name, path)));
-    expect(stale).to.deep.equal([]);
+  it('selects the mirror of a source file or directory', () => {
+    expect(selectFiles(['src/core/types/quorum.ts'])).to.eql(['core/types/quorum']);
+    expect(selectFiles(['src/net/log/fetch-log.ts'])).to.eql(['net/log/fetch-log.system']);
+    expect(selectFiles(['src/core/types'])).to.include('core/types/round');
+    expect(() => selectFiles(['src/index.ts'])).to.throw('has no test of its own');
+  });
+
+  it('runs a test from source only if it uses no compiled code', () => {
+    const files = ['wire/codec/codec', 'smoke/failover', 'core/convergence'].map(sourcePath);
+    expect(files.map(needsBuild)).to.eql([false, true, true]);
   });
 
   it('selects a directory or a file of the source or the build, once', () => {
@@ -41,7 +48,7 @@ describe('the test runner', () => {
     for (const path of files) expect(selectFiles([path])).to.deep.equal(['runner/runner']);
     expect(selectFiles(['test/runner', ...files])).to.deep.equal([
       'runner/runner',
-      'runner/seeded',
+      'runner/seeded.system',
       'runner/unhandled-rejection',
     ]);
     expect(() => selectFiles(['test/runner', 'test/run'])).to.throw('"test/run" is not a test file');

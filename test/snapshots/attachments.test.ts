@@ -5,7 +5,6 @@ import { ATTACHMENTS_FORMAT } from '../../src/core/types/configuration.js';
 import { rawValue } from '../../src/core/types/value.js';
 import { JournalError } from '../../src/journal/journal-error.js';
 import { disk } from '../../src/journal/storage.js';
-import { formatChunk } from '../../src/keep/common/log-entries.js';
 import {
   attachmentOf,
   attachmentsPath,
@@ -18,13 +17,14 @@ import {
   writeDraft,
 } from '../../src/snapshots/attachments.js';
 import { useTempDirectory } from '../support/temp-directory.js';
+import { formatChangesetChunk } from '../keep/legacy/encoder.js';
 
 const BYTES = Buffer.from('the contents of an attachment');
 const NAME = newAttachmentName(BYTES);
 
 function chunk(content: string): string {
   const most = Number.MAX_SAFE_INTEGER;
-  return formatChunk({ epoch: most, no: most, file: 8, is_last: true, content });
+  return formatChangesetChunk({ epoch: most, no: most, file: 8, is_last: true, content });
 }
 
 describe('attachment names', () => {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { checksumOfBlocks, RunningChecksum } from '../../src/common/block-checksum.js';
 import { describeError } from '../../src/common/errors.js';
 import { entry } from '../../src/core/types/ids.js';
@@ -124,9 +124,9 @@ class Node {
 }
 
 describe('snapshot objects (spec.md, "Snapshot objects")', () => {
-  it('have the same checksum for any division into chunks', () => {
+  it('have the same checksum for any division into chunks', async () => {
     const sizes = fc.array(fc.integer({ min: 0, max: 9_000 }), { maxLength: 6 });
-    fc.assert(
+    await fc.assert(
       fc.property(sizes, (lengths) => {
         const chunks = lengths.map((length, i) => Buffer.alloc(length, i % 3 === 0 ? 0 : `chunk ${i}`));
         const running = new RunningChecksum();

@@ -2,7 +2,7 @@ import { chmod, mkdtemp, readdir, rm, stat, writeFile as writeText } from 'node:
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { clientId, entry, type Entry } from '../../src/core/types/ids.js';
 import type { Snapshot } from '../../src/core/types/snapshot.js';
 import { disk } from '../../src/journal/storage.js';
@@ -105,7 +105,7 @@ describe('snapshots (spec.md, "Snapshots")', () => {
       floor: fc.integer({ min: -1 }),
       numbers: fc.array(fc.maxSafeNat(), { maxLength: 8 }),
     });
-    const property = fc.asyncProperty(fc.array(response), fc.array(session), async (answers, sessions) => {
+    const property = fc.property(fc.array(response), fc.array(session), async (answers, sessions) => {
       const storage = await newDisk();
       const { snapshots } = await open(storage);
       const draft = snapshots.begin(entry(9));

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ResponseCache } from '../../src/core/collections/response-cache.js';
 import { entry } from '../../src/core/types/ids.js';
 import type { CachedResponse } from '../../src/core/types/snapshot.js';
@@ -13,11 +13,11 @@ function nodeFile(answers: Iterable<CachedResponse>): Buffer {
 }
 
 describe('snapshots, the node file', () => {
-  it('has the same bytes for raw responses as for decoded ones', () => {
+  it('has the same bytes for raw responses as for decoded ones', async () => {
     const edge = fc.string({ unit: fc.constantFrom('"', '\\', '/', '\n', '\u007f', 'é', '漢', '😀') });
     const text = fc.tuple(edge, fc.nat(3_000)).map(([ends, length]) => ends + 'x'.repeat(length) + ends);
     const actions_digest = fc.option(fc.integer({ min: 1 }), { nil: undefined });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(text, actions_digest)), (responses) => {
         const decoded = responses.map(([value, digest], i): CachedResponse => [entry(i), value, digest]);
         const cache = new ResponseCache(

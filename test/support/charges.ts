@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { LOOPBACK } from './cluster-ports.js';
+import { freePorts, LOOPBACK } from './cluster-ports.js';
 
 /** A point in the handling of a request: before the charge, or after it but before the response. */
 export type Moment = 'before' | 'after';
@@ -29,7 +29,8 @@ export class Charges {
 
   static async open(): Promise<Charges> {
     const charges = new Charges();
-    charges.#server.listen(0, LOOPBACK);
+    const [port] = await freePorts(1);
+    charges.#server.listen(port, LOOPBACK);
     await once(charges.#server, 'listening');
     return charges;
   }

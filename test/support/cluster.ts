@@ -116,6 +116,10 @@ export class TestNode extends NodeHost implements Place {
       ...this.own_flags,
       ...flags,
     ];
+    // On a host of its own, a proxy needs an explicit mode. Earlier releases have this one by default.
+    const needs_mode =
+      this.script === PAXOSD && this.address !== LOCAL_HOST.address && start.includes('--front');
+    if (needs_mode && !start.includes('--front-mode')) start.push('--front-mode', 'tcp');
     return this.spawn([...prefix, ...start], { env: this.#env, cwd: this.#cwd });
   }
 
@@ -343,6 +347,23 @@ export class Cluster {
     const lines = await raw.take(count - first);
     raw.close();
     return lines.map(toLogEntry);
+  }
+
+  /** Reads the entries below `count` that the node has not compacted. It may compact more while they are read. */
+  async retainedLog(node: TestNode, count: number, first = 0): Promise<LogEntry[]> {
+    const raw = await this.connect(node);
+    raw.send({ type: 13, entry: first, request: { noset: true } });
+    const entries: LogEntry[] = [];
+    while (first + entries.length < count) {
+      const line = await raw.next(`entry ${first + entries.length} of ${count}`);
+      if (line.error?.startsWith('compacted') === true) {
+        raw.close();
+        return this.retainedLog(node, count, line.entry);
+      }
+      entries.push(toLogEntry(line));
+    }
+    raw.close();
+    return entries;
   }
 
   /** Reads the first `count` executed requests from a node's log, without no-ops and duplicates. */

@@ -2,7 +2,7 @@
  * Removes start-up costs that the machine's environment adds to each of the thousands of test processes, seeds the
  * property tests, fails a test on an unhandled rejection, and protects the run from signals to unrelated processes.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ChildProcess, execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -32,7 +32,7 @@ export class FaultFreeRun {
   #order = 0;
   readonly #generation = new Map<string, number>();
 
-  /** The agent `older` behaves like the first release, which has no snapshots and no votes without values. */
+  /** The agent `older` behaves like a basic member, which has no snapshots and no votes without values. */
   constructor(
     readonly nodes: readonly CoreNode[],
     private readonly random: SeededRandom,

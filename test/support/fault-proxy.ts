@@ -3,7 +3,7 @@ import { createServer, request, type IncomingMessage, type Server, type ServerRe
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 
-import { LOOPBACK } from './cluster-ports.js';
+import { freePorts, LOOPBACK } from './cluster-ports.js';
 
 export interface ProxiedRequest {
   readonly method: string;
@@ -39,7 +39,8 @@ export class FaultProxy {
 
   static async start(target_port: number): Promise<FaultProxy> {
     const proxy = new FaultProxy(target_port);
-    await once(proxy.#server.listen(0, LOOPBACK), 'listening');
+    const [port] = await freePorts(1);
+    await once(proxy.#server.listen(port, LOOPBACK), 'listening');
     return proxy;
   }
 

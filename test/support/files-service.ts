@@ -1,5 +1,4 @@
 import { createHash, randomBytes } from 'node:crypto';
-import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { EVERY } from './depth.js';
 import { eventually, PROJECT } from './process.js';
@@ -17,15 +16,8 @@ export interface Listing {
 
 /** Runs `files_server.py`, which stores uploads in a directory. */
 export class FilesMachine extends ProgramMachine {
-  readonly path = join(this.directory, 'files');
-
   get command(): string[] {
     return ['python3', `${PROJECT}test/system/integration/files_server.py`, `${this.port}`, this.path];
-  }
-
-  /** The flags with `--keep DIR/ --keep DIR/data.db`. Release 0.5.0 then holds the database open in WAL mode. */
-  flagsWithDatabase(): string[] {
-    return this.flags(`${this.path}/`, join(this.path, 'data.db'));
   }
 
   /** Uploads random bytes. Once that is acknowledged, adds their digest to `acknowledged`. */

@@ -30,9 +30,9 @@ export function testKey(): { key?: string } {
   return key === undefined || key === '' ? {} : { key };
 }
 
-/** Flags that let the test fetch the status of nodes on other hosts without TLS. */
+/** Flags that let the test reach nodes on other hosts without TLS. */
 export function plainFlags(): string[] {
-  return testToken() === undefined ? [] : ['--plain', 'all'];
+  return testToken() === undefined ? ['--insecure'] : ['--plain', 'all'];
 }
 
 export function authorizationHeader(): { authorization?: string } {

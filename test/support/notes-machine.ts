@@ -1,4 +1,4 @@
-import { copyFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { ProgramMachine } from './program-machine.js';
@@ -8,15 +8,16 @@ const HEADERS = { connection: 'close' };
 
 /** Runs the SQLite program of `examples/notes`. */
 export class NotesMachine extends ProgramMachine {
-  readonly path = join(this.directory, 'data.db');
+  readonly database = join(this.path, 'data.db');
   readonly script = join(this.directory, 'notes.py');
 
   override install(): void {
+    mkdirSync(this.path, { recursive: true });
     copyFileSync(join(PROJECT, 'examples/notes/notes.py'), this.script);
   }
 
   get command(): string[] {
-    return ['python3', this.script, `${this.port}`];
+    return ['python3', this.script, `${this.port}`, this.database];
   }
 
   async write(text: string): Promise<void> {

@@ -19,7 +19,7 @@ export type MachineClass<M> = new (options: MachineOptions) => M;
 
 /**
  * A node that runs a program with `--run`, `--keep` and `--front`, in a directory of its own as on a separate
- * machine. A subclass defines the program, the replicated path and the client.
+ * machine. A subclass defines the program and the client.
  */
 export abstract class ProgramMachine {
   readonly node: TestNode;
@@ -29,15 +29,13 @@ export abstract class ProgramMachine {
   readonly proxy_port: number;
   /** The URL of the proxy. */
   readonly url: string;
-  /**
-   * The value of `--keep`, which selects the mode: a directory, as the manual recommends, or a SQLite database.
-   * The modes share little code, so a test of one is no evidence for the other.
-   */
-  abstract readonly path: string;
+  /** The directory of `--keep`. */
+  readonly path: string;
 
   constructor({ node, directory, port, proxy_port }: MachineOptions) {
     this.node = node;
     this.directory = directory;
+    this.path = join(directory, 'files');
     this.port = port;
     this.proxy_port = proxy_port;
     this.url = `http://${node.address}:${proxy_port}`;
@@ -62,10 +60,9 @@ export abstract class ProgramMachine {
   install(): void | Promise<void> {}
 
   /** The flags of `paxosd start` that run the program and replicate `keep`, by default `path`. */
-  flags(...keep: readonly string[]): string[] {
-    const paths = (keep.length > 0 ? keep : [this.path]).flatMap((path) => ['--keep', path]);
+  flags(keep = this.path): string[] {
     const front = `${this.node.address}:${this.proxy_port}=${this.port}`;
-    return ['--run', joinWords(this.command), ...paths, '--front', front];
+    return ['--run', joinWords(this.command), '--keep', keep, '--front', front];
   }
 
   /** Starts the node with the program, and resolves when the node listens. */

@@ -1,17 +1,18 @@
 import { execFile, spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, rename, rm } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import type * as library from '../../src/index.js';
 import type { TestNode } from './cluster.js';
 import { registryEnvironment } from './environment.js';
+import { PAXOSD } from './process.js';
 import { PROJECT } from './project.js';
 import { describeUnless, lacks } from './skipping.js';
 
-/** The commit of each release from which a rolling upgrade must work. */
+/** The commit of each release. */
 export const RELEASES = {
   '0.1.0': '53c6164',
   '0.2.0': 'a690255',
@@ -22,12 +23,13 @@ export const RELEASES = {
   '0.7.0': '638eb4e5',
   '0.8.0': '90f353b7',
   '1.0.0': 'fdf0bb83',
+  '1.1.0': 'da17aa1e',
 } as const;
 
 export type Release = keyof typeof RELEASES;
 
-/** Below node_modules, so that a release finds the project's dependencies. */
-const CACHE = join(PROJECT, 'node_modules/.cache/paxosd-releases');
+/** Has the packages that release 1.1.0 locks. The releases are built below it, and find them there. */
+const CACHE = join(PROJECT, 'node_modules/.cache/paxosd-releases-1.1.0');
 
 /** For checkouts that TypeScript compiles. Below a node_modules it cannot resolve a package's own name. */
 const CHECKOUT_CACHE = join(PROJECT, 'data/release-checkouts');
@@ -48,14 +50,21 @@ export function describeWithReleases(title: string, body: (this: Mocha.Suite) =>
 
 /** Builds a release from the Git history, unless it is cached, and returns its directory. */
 export async function releaseDirectory(release: Release): Promise<string> {
-  // Release 0.1.0 needs packages that the project no longer has.
-  const [cache, buildInto] = release === '0.1.0' ? [CHECKOUT_CACHE, installAndBuild] : [CACHE, transpile];
-  const directory = join(cache, RELEASES[release]);
+  const commit = RELEASES[release];
+  // Release 0.1.0 needs packages that later ones do not have.
+  if (release === '0.1.0') {
+    return buildOnce(join(CHECKOUT_CACHE, commit), (cwd) => installAndBuild(cwd, commit));
+  }
+  await buildOnce(CACHE, installPackages);
+  return buildOnce(join(CACHE, commit), (cwd) => transpile(cwd, release));
+}
+
+async function buildOnce(directory: string, buildInto: (cwd: string) => Promise<void>): Promise<string> {
   if (existsSync(directory)) return directory;
-  await mkdir(cache, { recursive: true });
+  await mkdir(dirname(directory), { recursive: true });
   const staging = await mkdtemp(`${directory}-`);
   try {
-    await buildInto(staging, release);
+    await buildInto(staging);
     await rename(staging, directory);
   } catch (error) {
     // A parallel test may have finished the same build first.
@@ -69,6 +78,12 @@ export async function releaseDirectory(release: Release): Promise<string> {
 /** Returns the path of a release's `paxosd` script. */
 export async function releasedScript(release: Release): Promise<string> {
   return join(await releaseDirectory(release), 'dist/src/cli/paxosd.js');
+}
+
+/** Stops all nodes, and installs this build, as an upgrade from a release before 1.1.0 requires. */
+export async function upgradeStopped(nodes: readonly TestNode[]): Promise<void> {
+  await Promise.all(nodes.map((node) => node.process.end('SIGTERM')));
+  for (const node of nodes) node.script = PAXOSD;
 }
 
 /** Creates the data directories of a cluster, each with the release of the node's `script`. */
@@ -91,12 +106,24 @@ async function extract(cwd: string, commit: string, paths: readonly string[] = [
   await rm(archive);
 }
 
-/** The release's own build, which needs the npm registry. */
-async function installAndBuild(cwd: string, release: Release): Promise<void> {
-  await extract(cwd, RELEASES[release]);
-  const options = { cwd, env: { ...process.env, ...registryEnvironment() }, timeout: BUILD_TIMEOUT_MS };
-  await run('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], options);
-  await run('npm', ['run', 'build'], options);
+async function npm(cwd: string, ...words: readonly string[]): Promise<void> {
+  await run('npm', words, {
+    cwd,
+    env: { ...process.env, ...registryEnvironment() },
+    timeout: BUILD_TIMEOUT_MS,
+  });
+}
+
+async function installPackages(cwd: string): Promise<void> {
+  await extract(cwd, RELEASES['1.1.0'], ['package.json', 'package-lock.json', '.npmrc']);
+  await npm(cwd, 'ci', '--ignore-scripts');
+}
+
+/** The release's own build. */
+async function installAndBuild(cwd: string, commit: string): Promise<void> {
+  await extract(cwd, commit);
+  await npm(cwd, 'ci', '--ignore-scripts', '--no-audit', '--no-fund');
+  await npm(cwd, 'run', 'build');
 }
 
 /** The build steps of the release, without the type check, the web pages and the manual page. */
@@ -119,7 +146,7 @@ async function transpile(cwd: string, release: Release): Promise<void> {
     'tsconfig.json',
   ]);
   const files = (await readdir(cwd, { recursive: true })).filter((file) => /(?<!\.d)\.ts$/.test(file));
-  const common = { absWorkingDir: cwd, target: 'node20', logLevel: 'error' } as const;
+  const common = { absWorkingDir: cwd, target: 'node26', logLevel: 'error' } as const;
   await build({ ...common, entryPoints: files, outdir: 'dist', outbase: '.', tsconfig: 'tsconfig.json' });
   for (const generator of generators) await run(process.execPath, [generator], { cwd });
   const bundle = { ...common, bundle: true, packages: 'external', platform: 'node', format: 'esm' } as const;

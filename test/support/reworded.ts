@@ -40,7 +40,7 @@ export async function importReworded(file: string, salt: string): Promise<unknow
     write: false,
     platform: 'node',
     format: 'esm',
-    target: 'node20',
+    target: 'node26',
     // Some modules locate the package from their own URL.
     define: { 'import.meta.url': JSON.stringify(import.meta.url) },
     plugins: [

@@ -27,17 +27,6 @@ export function lacksRoot(): SkipReason {
   return lacks('root', process.getuid?.() === 0);
 }
 
-/** Root cannot switch users in conda-forge's Node.js 20, which disables `setuid` because of io_uring. */
-export function lacksUserSwitch(): SkipReason {
-  try {
-    if (process.geteuid?.() === 0) process.seteuid?.(0);
-    return undefined;
-  } catch (error) {
-    if (!String(error).includes('disabled')) throw error;
-    return 'needs a build of Node.js that allows setuid';
-  }
-}
-
 /** `it`, skipped if there is a reason. */
 export function itUnless(reason: SkipReason): DeclareTest {
   return (title, body) => {

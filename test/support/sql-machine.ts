@@ -1,19 +1,30 @@
-import { writeFileSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { eventually, PROJECT } from './process.js';
 import { ProgramMachine } from './program-machine.js';
 
 /** Runs `sql_server.py`, which executes the statements that it receives. */
 export class SqlMachine extends ProgramMachine {
-  readonly path = join(this.directory, 'data.db');
+  readonly database = join(this.path, 'data.db');
+  readonly #startup = join(this.directory, 'startup.py');
+
+  override install(): void {
+    mkdirSync(this.path, { recursive: true });
+  }
 
   get command(): string[] {
-    return ['python3', `${PROJECT}test/system/integration/sql_server.py`, `${this.port}`, this.path];
+    return [
+      'python3',
+      `${PROJECT}test/system/integration/sql_server.py`,
+      `${this.port}`,
+      this.database,
+      this.#startup,
+    ];
   }
 
   /** Sets Python code that the program executes before it listens. */
   onStartup(code: string): void {
-    writeFileSync(`${this.path}.startup`, code);
+    writeFileSync(this.#startup, code);
   }
 
   async sql(statement: string): Promise<unknown> {

@@ -17,7 +17,5 @@ export function utf16Variants(text: string): Record<string, Buffer> {
   return {
     'UTF-16LE': littleEndian(`\ufeff${text}`),
     'UTF-16BE': littleEndian(`\ufeff${text}`).swap16(),
-    'UTF-16LE without a byte-order mark': littleEndian(text),
-    'UTF-16BE without a byte-order mark': littleEndian(text).swap16(),
   };
 }

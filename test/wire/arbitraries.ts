@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Address } from '../../src/core/types/address.js';
 import { NO_REQUEST, type Request } from '../../src/core/types/decree.js';
 import type { Field, Fields } from '../../src/core/types/field.js';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Address } from '../../src/core/types/address.js';
 import { MessageType, type LogResponse } from '../../src/core/types/message.js';
 import { decodeMessage, encodeMessage } from '../../src/wire/codec/codec.js';
@@ -42,9 +42,9 @@ function responseOf(value: string, no = 3, id = 65_537, at = 7): LogResponse {
 }
 
 describe('wire: fast path for LogResponses', () => {
-  it('agrees with the codec or falls back to it', () => {
+  it('agrees with the codec or falls back to it', async () => {
     let taken = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(responses, (message) => {
         const text = encodeMessage(message, PEER);
         const line = read(`${text}\n`, '{"type":12');
@@ -73,8 +73,8 @@ describe('wire: fast path for LogResponses', () => {
     }
   });
 
-  it('never disagrees with the codec on an edited message', () => {
-    fc.assert(
+  it('never disagrees with the codec on an edited message', async () => {
+    await fc.assert(
       fc.property(responses, edits, (message, changes) => {
         const text = edited(encodeMessage(message, PEER), changes);
         const line = read(`${text}\n`);
@@ -94,8 +94,8 @@ describe('wire: fast path for LogResponses', () => {
     expect(read(`${text}\n`)).to.not.equal(undefined);
   });
 
-  it('falls back to the codec for another sender, a noset request or another encoding', () => {
-    fc.assert(
+  it('falls back to the codec for another sender, a noset request or another encoding', async () => {
+    await fc.assert(
       fc.property(anAddress, (other) => {
         fc.pre(other.address !== PEER.address || other.port !== PEER.port);
         expect(read(`${encodeMessage(responseOf('x'), other)}\n`)).to.equal(undefined);

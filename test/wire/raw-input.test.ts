@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { MAX_VALUE_COST } from '../../src/core/types/limits.js';
 import { MessageType } from '../../src/core/types/message.js';
 import { decodeMessage, encodeMessage } from '../../src/wire/codec/codec.js';
@@ -92,7 +92,7 @@ const response = (value: string): string =>
   JSON.stringify({ type: 14, request: { id: 1, no: 1 }, entry: 1, value });
 
 describe('wire: fast path for client and application input', () => {
-  it('never disagrees with the codec on randomly assembled input', () => {
+  it('never disagrees with the codec on randomly assembled input', async () => {
     const usual = fc
       .tuple(fc.constantFrom(request, response), anyString)
       .map(([encode, value]) => encode(value));
@@ -100,7 +100,7 @@ describe('wire: fast path for client and application input', () => {
       .constantFrom(MessageType.ClientRequest, MessageType.AppResponse)
       .chain((type) => messagesByType[type]!.map((message) => encodeMessage(message, undefined)));
     let read = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(shuffled, fc.oneof(usual, encoded).chain(changed)), (text) => {
         if (agrees(text)) read++;
       }),

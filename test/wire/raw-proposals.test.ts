@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Address } from '../../src/core/types/address.js';
 import { MessageType, type Accepted, type AcceptRequest } from '../../src/core/types/message.js';
 import { decodeMessage, encodeMessage } from '../../src/wire/codec/codec.js';
@@ -52,9 +52,9 @@ function expectSame(taken: RawMessage, text: string): void {
 }
 
 describe('wire: fast path for AcceptRequests', () => {
-  it('agrees with the codec or falls back to it', () => {
+  it('agrees with the codec or falls back to it', async () => {
     let taken = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(requests, (message) => {
         const text = encodeMessage(message, LEADER);
         const line = read(text);
@@ -121,8 +121,8 @@ describe('wire: fast path for AcceptRequests', () => {
     expect(reader.readAll(many(most + 1))).to.equal(undefined);
   });
 
-  it('never disagrees with the codec on an edited message', () => {
-    fc.assert(
+  it('never disagrees with the codec on an edited message', async () => {
+    await fc.assert(
       fc.property(requests, edits, (message, changes) => {
         const text = edited(encodeMessage(message, LEADER), changes);
         const line = read(text);
@@ -140,8 +140,8 @@ describe('wire: fast path for AcceptRequests', () => {
     expect(read(text)).to.not.equal(undefined);
   });
 
-  it('falls back to the codec for another sender or another encoding', () => {
-    fc.assert(
+  it('falls back to the codec for another sender or another encoding', async () => {
+    await fc.assert(
       fc.property(anAddress, (other) => {
         fc.pre(other.address !== LEADER.address || other.port !== LEADER.port);
         expect(read(encodeMessage(requestOf('x'), other))).to.equal(undefined);
@@ -170,10 +170,10 @@ describe('wire: fast path for AcceptRequests', () => {
     }
   });
 
-  it('reads Accepted messages in agreement with the codec, too', () => {
+  it('reads Accepted messages in agreement with the codec, too', async () => {
     const votes = new RawReader(templateOf(MessageType.Accepted, LEADER));
     let taken = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(requests, fc.nat({ max: 200 }), edits, (proposal, preceding, changes) => {
         const { request, entry, round, value } = proposal;
         const vote: Accepted = { type: MessageType.Accepted, request, entry, round, value, preceding };

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { clientId, entry, requestNumber } from '../../src/core/types/ids.js';
 import { MessageType, type ClientRequest } from '../../src/core/types/message.js';
 import { decodeMessage, encodeMessage } from '../../src/wire/codec/codec.js';
@@ -38,9 +38,19 @@ function expectSame(taken: RawMessage, line: string): void {
 }
 
 describe('wire: fast path for ClientRequests', () => {
-  it('agrees with the codec or falls back to it', () => {
+  it('leaves a lone surrogate to the codec, so that the core sees it', () => {
+    for (const start of ['', 'x'.repeat(1_000)]) {
+      const line = (end: string): string => `{"type":7,"request":{"id":1,"no":1,"value":"${start}${end}"}}`;
+      expect(read(line('😀'))).to.not.equal(undefined);
+      expect(read(line('\\ud83d'))).to.equal(undefined);
+      const bytes = Buffer.from(`${line('\xed\xa0\xbd')}\n`, 'latin1');
+      expect(input.read(bytes, 0, bytes.length - 1)).to.equal(undefined);
+    }
+  });
+
+  it('agrees with the codec or falls back to it', async () => {
     let taken = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(requests, fc.boolean(), (message, has_id) => {
         const { id, no } = message.request;
         const request = { ...(has_id && { id }), no, value: message.value };

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { clientId, entry, requestNumber } from '../../src/core/types/ids.js';
 import { MessageType, type AppResponse } from '../../src/core/types/message.js';
 import { decodeMessage, encodeMessage } from '../../src/wire/codec/codec.js';
@@ -29,9 +29,9 @@ const plainest = ({ request: { id, no }, entry: at, value }: AppResponse): strin
   JSON.stringify({ type: 14, request: { id, no }, entry: at, value });
 
 describe('wire: fast path for AppResponses', () => {
-  it('agrees with the codec or falls back to it', () => {
+  it('agrees with the codec or falls back to it', async () => {
     let taken = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(responses, (message) => {
         const read_response = { ...message, read: true };
         for (const line of [

@@ -76,9 +76,7 @@ function addApp(conform: Command): void {
     conform
       .command('app')
       .summary('Test an application against a mock node.')
-      .description(
-        "Test an application against a mock node. This changes the application's files, so never use those of a node.",
-      ),
+      .description("Test an application against a mock node. Its requests change the application's files."),
     'application command, as given to --app',
   )
     .option(
@@ -86,9 +84,11 @@ function addApp(conform: Command): void {
       'valid request for the application; repeat the flag with requests that depend on each other',
       collect,
     )
-    .action((command: readonly string[], { value: values = PLAIN_VALUES, ...flags }: AppFlags) =>
-      examine(command, flags, ({ appSuite }) => appSuite({ command, values, timeout_ms: flags.patienceMs })),
-    );
+    .action(async (command: readonly string[], { value: values = PLAIN_VALUES, ...flags }: AppFlags) => {
+      const { whyFilesAreLive, whyDatabaseIsUsed } = await import('../../src/app/runtime/shared-files.js');
+      const options = { command, values, timeout_ms: flags.patienceMs, whyFilesAreLive, whyDatabaseIsUsed };
+      await examine(command, flags, ({ appSuite }) => appSuite(options));
+    });
 }
 
 interface AgentFlags extends ConformFlags {

@@ -84,14 +84,6 @@ export const DIRECTORY_MUTANTS = {
   ],
   new_file_discarded: [
     'Rollback: a file that the log has never had is discarded.',
-    [
-      'keep/checkout/destination',
-      "if (facts.kind === 'file') return",
-      "if ($on && facts.kind === 'file') return 'superseded'; $&",
-    ],
-  ],
-  new_database_discarded: [
-    'Rollback: a database that the log has never had is discarded.',
-    ['keep/checkout/destination', "return 'new-database'", "if ($on) return 'superseded'; $&"],
+    ['keep/checkout/destination', "return 'new-file'", "if ($on) return 'superseded'; $&"],
   ],
 } satisfies Record<string, Row>;

@@ -20,29 +20,32 @@ function findAll(text: string, match: string): RegExpExecArray[] {
   return [...text.matchAll(new RegExp(pattern || '^', 'g'))];
 }
 
+/** Returns what is wrong with each row that no longer applies to a file. `text` is undefined if it does not exist. */
+export function staleRows(file: string, text: string | undefined): string[] {
+  return PATCHES.filter((patch) => patch.file === file).flatMap(({ name, match }) => {
+    const count = text === undefined ? 0 : findAll(text, match).length;
+    if (count === 1) return [];
+    const cause =
+      text === undefined
+        ? `${file} does not exist. Change the row to the file that now has the code`
+        : `"${match}" occurs ${count} times in ${file}. Change the row to a text that occurs exactly once`;
+    return `the row ${name} is stale: ${cause} (see tools/mutants/README.md)`;
+  });
+}
+
 /**
- * Returns the text of one of `INSTRUMENTED_FILES` with all its patches; `text` is undefined if the file does
- * not exist. Throws if a row is stale. Patches only insert, so their matches may overlap.
+ * Returns the text of one of `INSTRUMENTED_FILES` with its patches, except the stale ones. Patches only insert, so
+ * their matches may overlap.
  */
-export function instrument(file: string, text: string | undefined): string {
-  if (file === SWITCHES) return (text ?? '').replace('IS_INSTRUMENTED = false', 'IS_INSTRUMENTED = true');
+export function instrument(file: string, text: string): string {
+  if (file === SWITCHES) return text.replace('IS_INSTRUMENTED = false', 'IS_INSTRUMENTED = true');
   const insertions: (readonly [offset: number, code: string])[] = [];
-  const errors: string[] = [];
   for (const { name, match, replacement } of PATCHES.filter((patch) => patch.file === file)) {
-    const [found, ...others] = text === undefined ? [] : findAll(text, match);
-    if (found === undefined || others.length > 0) {
-      const count = found === undefined ? 0 : others.length + 1;
-      const cause =
-        text === undefined
-          ? `${file} does not exist. Change the row to the file that now has the code`
-          : `"${match}" occurs ${count} times in ${file}. Change the row to a text that occurs exactly once`;
-      errors.push(`tools/mutants: the row ${name} is stale: ${cause} (see tools/mutants/README.md).`);
-      continue;
-    }
+    const [found, ...others] = findAll(text, match);
+    if (found === undefined || others.length > 0) continue;
     const [before = '', after = ''] = replacement.replaceAll('$on', `mutants.${name}`).split('$&');
     insertions.push([found.index, before], [found.index + found[0].length, after]);
   }
-  if (text === undefined || errors.length > 0) throw new Error(errors.join('\n'));
   const root = '../'.repeat(file.split('/').length - 1);
   let result = `import { mutants } from '${root}tools/mutants/switches.js';`;
   let copied = 0;

@@ -1,4 +1,5 @@
 /** The deliberate bugs that the tests must detect. README.md explains how to add and update a row. */
+import { AUDIT_MUTANTS } from './audits.js';
 import { CHECKPOINT_MUTANTS } from './checkpoints.js';
 import { DIRECTORY_MUTANTS } from './directory.js';
 import { REPLICATION_MUTANTS } from './replication.js';
@@ -415,8 +416,8 @@ export const PROTOCOL_MUTANTS = {
     ['core/agent', 'joined.no > 0', '$& && !$on'],
   ],
   releases_taken_for_one: [
-    'Members on an older release are treated as running this one.',
-    ['core/state/releases', 'includes(agent) === true', '$& && !$on'],
+    'Basic members are treated as supporting snapshots and large values.',
+    ['core/state/basic-members', 'includes(agent) === true', '$& && !$on'],
   ],
   any_version_decides: [
     'An application responds regardless of its version.',
@@ -450,8 +451,8 @@ export const PROTOCOL_MUTANTS = {
     'A standby version saves its state.',
     [
       'app/runtime/child-application',
-      'return !this.is_standby && this.answers.difference === undefined',
-      'if ($on) return this.answers.difference === undefined; $&',
+      'return !this.is_standby && !this.#is_doubted',
+      'if ($on) return !this.#is_doubted; $&',
     ],
   ],
   unknown_is_alike: [
@@ -590,6 +591,7 @@ export const PROTOCOL_MUTANTS = {
     ['app/runtime/resume', 'if (!has_versions', '$& || $on'],
   ],
   ...CHECKPOINT_MUTANTS,
+  ...AUDIT_MUTANTS,
   every_hang_steps_down: [
     'A leader steps down at each slow entry of a replay.',
     ['app/runtime/app-failures', 'this.#hung_at !== undefined', '!$on && $&'],

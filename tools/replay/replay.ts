@@ -2,7 +2,7 @@ import { step as stepOf } from '../../src/core/agent.js';
 import type { AgentState } from '../../src/core/state/state.js';
 import type { Effect } from '../../src/core/types/effect.js';
 import type { Event } from '../../src/core/types/event.js';
-import { coversText, digestOf, kindOf, type Digest } from '../../src/recording/digest.js';
+import { digestOf, type Digest } from '../../src/recording/digest.js';
 import { isEvent, type RecordedStep, type Recording } from '../../src/recording/recording.js';
 import { WITHHELD } from '../../src/recording/text.js';
 
@@ -33,12 +33,10 @@ export interface Difference {
  */
 export class Replay {
   readonly states: AgentState[];
-  readonly #is_reworded: boolean;
   #next = 0;
 
   constructor(readonly recording: Recording) {
     this.states = recording.nodes.map(({ begin }) => begin());
-    this.#is_reworded = EARLIER_WORDING.test(recording.release);
   }
 
   /** Number of steps replayed so far. */
@@ -54,7 +52,7 @@ export class Replay {
     const index = this.#next++;
     if (isEvent(step)) {
       const { effects, failure } = attempt(state, step.event);
-      const difference = compare(step.effects, effects, step.failure, failure, this.#is_reworded);
+      const difference = compare(step.effects, effects, step.failure, failure);
       return { index, step, effects, ...(failure && { failure }), ...(difference && { difference }) };
     }
     this.states[step.node] = step.begin();
@@ -76,28 +74,21 @@ function compare(
   replayed: readonly Effect[],
   failed: string | undefined,
   fails: Error | undefined,
-  is_reworded: boolean,
 ): Difference | undefined {
-  const ignoresText = failed === WITHHELD || (is_reworded && failed !== undefined);
+  const ignoresText = failed === WITHHELD;
   const is_same = ignoresText ? fails !== undefined : failed === fails?.message;
   if (!is_same) return { place: 0, recorded: recorded[0], replayed: replayed[0] };
   for (let place = 0; place < Math.max(recorded.length, replayed.length); place++) {
     const effect = replayed[place];
-    if (effect === undefined || !matches(effect, recorded[place], is_reworded)) {
+    if (effect === undefined || !matches(effect, recorded[place])) {
       return { place, recorded: recorded[place], replayed: effect };
     }
   }
   return undefined;
 }
 
-/**
- * Releases in which log messages and errors had different texts. A digest mixes the text with the other
- * fields, so in their recordings an effect with a text is compared only by kind.
- */
-const EARLIER_WORDING = /^0\.[1-3]\./;
-
-function matches(effect: Effect, recorded: Digest | undefined, is_reworded: boolean): boolean {
+function matches(effect: Effect, recorded: Digest | undefined): boolean {
   if (recorded === undefined) return false;
   const digest = digestOf(effect);
-  return is_reworded && coversText(effect) ? kindOf(digest) === kindOf(recorded) : digest === recorded;
+  return digest === recorded;
 }

@@ -1,5 +1,6 @@
 """The application SDK (clients/README.md, "Application")."""
 
+import hashlib
 import inspect
 import io
 import os
@@ -9,9 +10,10 @@ import sys
 import threading
 import time
 import traceback
+from collections.abc import Buffer, Callable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Any, Callable, Dict, NamedTuple, NoReturn, Optional, Sequence
+from typing import Any, NamedTuple, NoReturn
 
 from .credentials import Credentials, find_credentials
 from .errors import AppError, ProtocolError
@@ -52,6 +54,7 @@ _NO_COMMITS = "`database` needs a node that requests commits, which this one doe
 AppHandler = Callable[[str, AppRequest], str]
 LaterHandler = Callable[[str, AppRequest], Any]
 StateFile = Callable[[str], Any]
+Digest = Callable[[str], str | Buffer]
 
 
 class Database:
@@ -61,7 +64,7 @@ class Database:
     token: returns the stored token, or "" if the database is empty.
 
     store: replaces the stored token in the transaction, and begins one if none is open. It is called
-    before every change.
+    before every change, and before the first read after one.
 
     commit: commits the transaction.
     """
@@ -77,7 +80,8 @@ class _Transaction:
 
     def __init__(self, database: Database) -> None:
         self._database = database
-        self._stored: Optional[str] = None  # None until the node has requested a commit
+        self._stored: str | None = None  # None until the node has requested a commit
+        self._follows_write = False
 
     def serve(self, message: Received, apply: Callable[[], bytes]) -> bytes:
         """Handles a commit, a write or a read, and returns the response."""
@@ -85,12 +89,17 @@ class _Transaction:
             if self._stored is not None:
                 self._check(message.entry)
             self._store(message.commit)
-            self._database.commit()
+            self._follows_write = False
+            self._commit()
             return encode_line({"type": APP_RESPONSE, "entry": message.entry, "commit": message.commit})
         self.require_commits()
         if not message.read:
             # If the handler commits, the node does not recognize this token.
-            self._store("open %d" % message.entry)
+            self._store(f"open {message.entry}")
+        elif self._follows_write:
+            # The write may have committed its token and then changed more, so a rollback would not lose that token.
+            self._store(f"read {message.entry}")
+        self._follows_write = not message.read
         response = apply()
         self._check(message.entry)
         return response
@@ -99,6 +108,15 @@ class _Transaction:
         """Fails if the node has ignored the token. It takes the database for empty, and would replay the log."""
         if self._stored is None:
             raise ProtocolError(_NO_COMMITS)
+
+    def _commit(self) -> None:
+        commit = self._database.commit
+        commit()
+        # With autocommit=True, `sqlite3.Connection.commit` does nothing, even after an explicit `begin`.
+        connection: Any = getattr(commit, "__self__", None)
+        sqlite3 = sys.modules.get("sqlite3")  # not imported here, because Python may be built without it
+        if sqlite3 and isinstance(connection, sqlite3.Connection) and connection.autocommit is True and connection.in_transaction:
+            connection.execute("commit")
 
     def _store(self, token: str) -> None:
         self._database.store(token)
@@ -117,10 +135,10 @@ def read_app_address(argv: Sequence[str], env: Any) -> Server:
     port = _read_flag(argv, "paxos_port") or env.get("PAXOS_PORT")
     if not host or not port:
         raise ValueError("missing node address: pass -paxos_addr=A -paxos_port=P, or set PAXOS_ADDR and PAXOS_PORT")
-    return parse_server("%s:%s" % (host, port))
+    return parse_server(f"{host}:{port}")
 
 
-def _read_flag(argv: Sequence[str], name: str) -> Optional[str]:
+def _read_flag(argv: Sequence[str], name: str) -> str | None:
     for i, argument in enumerate(argv):
         flag, equals, value = argument.partition("=")
         if flag in ("-" + name, "--" + name):
@@ -130,11 +148,12 @@ def _read_flag(argv: Sequence[str], name: str) -> Optional[str]:
 
 class _Handlers(NamedTuple):
     handle: AppHandler
-    read: Optional[AppHandler]
-    save: Optional[StateFile]
-    load: Optional[StateFile]
-    later: Optional[LaterHandler]
-    transaction: Optional[_Transaction]
+    read: AppHandler | None
+    save: StateFile | None
+    load: StateFile | None
+    later: LaterHandler | None
+    transaction: _Transaction | None
+    digest: Digest | None
 
 
 class _Responses:
@@ -159,13 +178,14 @@ class _Responses:
 def serve_app(
     node: Server,
     handle: AppHandler,
-    read: Optional[AppHandler] = None,
-    save: Optional[StateFile] = None,
-    load: Optional[StateFile] = None,
+    read: AppHandler | None = None,
+    save: StateFile | None = None,
+    load: StateFile | None = None,
     first: int = 0,
-    credentials: Optional[str] = None,
-    later: Optional[LaterHandler] = None,
-    database: Optional[Database] = None,
+    credentials: str | None = None,
+    later: LaterHandler | None = None,
+    database: Database | None = None,
+    digest: Digest | None = None,
 ) -> None:
     """Connects to the node as its application and handles every value of the log in order until the
     connection closes. Raises OSError if the node is unreachable, and fails if the handler raises.
@@ -189,7 +209,12 @@ def serve_app(
     return value is ignored. With this handler, each request has a `time_ms`.
 
     database: lets the application resume from its own database after a restart. Requires `save` and `load`.
+
+    digest: returns text or bytes that are equal for equal states, given a file that `save` has completed. The
+    nodes compare its hash instead of the file. After a background save, it runs in that thread.
     """
+    if digest is not None and save is None:
+        raise TypeError("`digest` requires `save` and `load`")
     if (save is None) != (load is None):
         raise TypeError("save and load must be provided together")
     if later is not None and first:
@@ -197,7 +222,7 @@ def serve_app(
     if database is not None and (save is None or first):
         raise TypeError("`database` requires `save` and `load`, and cannot be combined with `first`")
     able = {"reads": read is not None, "saves": save is not None, "later": later is not None}
-    app: Dict[str, Any] = {"type": CLIENT_APP, "entry": first, **able}
+    app: dict[str, Any] = {"type": CLIENT_APP, "entry": first, **able}
     if database is not None:
         app["resume"] = database.token() or _EMPTY_DATABASE
     own = find_credentials(credentials)
@@ -210,7 +235,7 @@ def serve_app(
         try:
             connection.sendall(hello)
             transaction = None if database is None else _Transaction(database)
-            _serve_lines(connection, _Handlers(handle, read, save, load, later, transaction))
+            _serve_lines(connection, _Handlers(handle, read, save, load, later, transaction, digest))
         except (ConnectionError, ssl.SSLError):
             return
         except (Exception, SystemExit):
@@ -233,7 +258,7 @@ def _drain(connection: socket.socket) -> None:
             left = until - time.monotonic()
 
 
-def _connect(node: Server, credentials: Optional[Credentials]) -> socket.socket:
+def _connect(node: Server, credentials: Credentials | None) -> socket.socket:
     connection = socket.create_connection(node)
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     if credentials is None:
@@ -255,7 +280,7 @@ def _serve_lines(connection: socket.socket, handlers: _Handlers) -> None:
             return
         *lines, rest = (rest + chunk).split(b"\n") if b"\n" in chunk else [rest + chunk]
         if len(rest) > MAX_LINE_BYTES:
-            raise ProtocolError("the node sent a line longer than %d bytes" % MAX_LINE_BYTES)
+            raise ProtocolError(f"the node sent a line longer than {MAX_LINE_BYTES} bytes")
         left = time.monotonic()
         try:
             for line in lines:
@@ -276,7 +301,7 @@ def _serve(message: Received, handlers: _Handlers, responses: _Responses) -> byt
     if message.save or message.load:
         return _save_or_load(message, handlers, responses)
     if message.type == ERROR:
-        print("error from the node: %s" % message.error, file=sys.stderr, flush=True)
+        print(f"error from the node: {message.error}", file=sys.stderr, flush=True)
     if message.type != LOG_RESPONSE:
         return b""
     if handlers.transaction is None:
@@ -285,7 +310,7 @@ def _serve(message: Received, handlers: _Handlers, responses: _Responses) -> byt
         return handlers.transaction.serve(message, lambda: _apply(message, handlers))
     except OSError as error:
         # `run_app` would report it as a failure of the connection.
-        raise RuntimeError("the database failed at entry %d" % message.entry) from error
+        raise RuntimeError(f"the database failed at entry {message.entry}") from error
 
 
 def _save_or_load(message: Received, handlers: _Handlers, responses: _Responses) -> bytes:
@@ -301,27 +326,39 @@ def _save_or_load(message: Received, handlers: _Handlers, responses: _Responses)
         write = keep(message.save or message.load)
         # Earlier releases ignored the result, which may be a callable object such as the state itself.
         if message.save and (inspect.isroutine(write) or isinstance(write, partial)):
-            threading.Thread(target=_finish_save, args=(message, write, responses), daemon=True).start()
+            threading.Thread(target=_finish_save, args=(message, write, handlers.digest, responses), daemon=True).start()
             return b""
     except Exception as error:
         return _file_response(message, error)
-    return _file_response(message)
+    return _file_response(message, digest=_digest_of(message.save, handlers.digest))
 
 
-def _finish_save(message: Received, write: Callable[[], Any], responses: _Responses) -> None:
+def _finish_save(message: Received, write: Callable[[], Any], digest: Digest | None, responses: _Responses) -> None:
     try:
         write()
-        response = _file_response(message)
+        response = _file_response(message, digest=_digest_of(message.save, digest))
     except BaseException as error:  # includes SystemExit, which would end only this thread
         response = _file_response(message, error)
     with suppress(OSError):  # the main thread detects a closed connection
         responses.send(response)
 
 
-def _file_response(message: Received, error: Optional[BaseException] = None) -> bytes:
+def _digest_of(path: str, digest: Digest | None) -> str:
+    """Returns the hash of the application's digest. It is empty if there is none, which does not fail the save."""
+    if digest is None or not path:
+        return ""
+    try:
+        result = digest(path)
+        return hashlib.sha256(result.encode(errors="surrogatepass") if isinstance(result, str) else result).hexdigest()
+    except (Exception, SystemExit):
+        print(f"cannot compute the digest of {path}: {traceback.format_exc()}", end="", file=sys.stderr, flush=True)
+        return ""
+
+
+def _file_response(message: Received, error: BaseException | None = None, digest: str = "") -> bytes:
     done = {"type": APP_RESPONSE, "entry": message.entry, "save": message.save, "load": message.load}
     if error is None:
-        return encode_line(done)
+        return encode_line({**done, "digest": digest})
     traceback.print_exception(type(error), error, error.__traceback__)
     return encode_line({**done, "value": str(error) or type(error).__name__})
 
@@ -334,24 +371,24 @@ def _apply(message: Received, handlers: _Handlers) -> bytes:
     try:
         value = _answer(message, request, handlers)
         if not isinstance(value, str):
-            raise TypeError("the handler returned %s at entry %d, not a str" % (type(value).__name__, message.entry))
+            raise TypeError(f"the handler returned {type(value).__name__} at entry {message.entry}, not a str")
     except AppError as error:
-        value, actions = "error: %s" % error, None
+        value, actions = f"error: {error}", None
     except ActionLimitError as error:
-        print("the handler stopped at entry %d: %s" % (message.entry, error), file=sys.stderr, flush=True)
-        value = "error: %s" % error
+        print(f"the handler stopped at entry {message.entry}: {error}", file=sys.stderr, flush=True)
+        value = f"error: {error}"
     except Exception as error:
         if not message.read:
-            raise RuntimeError("the handler failed at entry %d" % message.entry) from error
+            raise RuntimeError(f"the handler failed at entry {message.entry}") from error
         # A read changes no state, so the process can continue. Clients do not receive the details.
-        print("%s: %s" % (_READ_FAILED, traceback.format_exc()), end="", file=sys.stderr, flush=True)
+        print(f"{_READ_FAILED}: {traceback.format_exc()}", end="", file=sys.stderr, flush=True)
         value = "error: " + _READ_FAILED
     request._actions = None  # later alarms and calls would be lost
     if message.noset:
         return b""
     asked = {"id": message.id, "no": message.no}
     answer = {"type": APP_RESPONSE, "request": asked, "entry": message.entry, "value": value, "read": message.read}
-    return encode_line({**answer, **actions.fields()} if actions else answer)
+    return encode_line({**answer, "value": actions.fit(value), **actions.fields()} if actions else answer)
 
 
 def _answer(message: Received, request: AppRequest, handlers: _Handlers) -> str:
@@ -363,13 +400,14 @@ def _answer(message: Received, request: AppRequest, handlers: _Handlers) -> str:
 
 def run_app(
     handle: AppHandler,
-    read: Optional[AppHandler] = None,
-    save: Optional[StateFile] = None,
-    load: Optional[StateFile] = None,
+    read: AppHandler | None = None,
+    save: StateFile | None = None,
+    load: StateFile | None = None,
     first: int = 0,
-    credentials: Optional[str] = None,
-    later: Optional[LaterHandler] = None,
-    database: Optional[Database] = None,
+    credentials: str | None = None,
+    later: LaterHandler | None = None,
+    database: Database | None = None,
+    digest: Digest | None = None,
 ) -> NoReturn:
     """Runs an application process: parses its flags, serves the node and exits. The exit code is 0 when
     the node closes the connection, and 1, with the reason on stderr, when the node is unreachable or
@@ -384,9 +422,9 @@ def run_app(
     except ValueError as error:
         sys.exit(str(error))
     try:
-        serve_app(node, handle, read, save, load, first, credentials, later, database)
+        serve_app(node, handle, read, save, load, first, credentials, later, database, digest)
     except OSError as error:
-        sys.exit("cannot connect to the node at %s: %s" % (format_server(node), error))
+        sys.exit(f"cannot connect to the node at {format_server(node)}: {error}")
     except ProtocolError as error:
         sys.exit(str(error))
     except Exception:

@@ -1,8 +1,9 @@
 """The asyncio client. It runs in the caller's event loop, without a thread."""
 
 import asyncio
+from collections.abc import AsyncIterator, Callable, Sequence
 from functools import partial
-from typing import Any, AsyncIterator, Callable, Optional, Sequence, Union
+from typing import Any
 
 from .connection import ClusterInfo
 from .core import Core, checked
@@ -12,14 +13,14 @@ from .failure_detector import Limits
 from .loop_cores import LoopCores
 from .messages import parse_servers
 from .process import ProcessLocal
-from .watch import News
+from .watch import WatchEvent
 
 
 class _Waiter:
     """A task that awaits a response."""
 
     def __init__(self) -> None:
-        self.future: "asyncio.Future[Answer]" = asyncio.get_running_loop().create_future()
+        self.future: asyncio.Future[Answer] = asyncio.get_running_loop().create_future()
 
     def settle(self, result: Any) -> None:
         if self.future.done():
@@ -52,14 +53,14 @@ class AsyncClient:
 
     def __init__(
         self,
-        servers: Union[str, Sequence[str]],
-        session: Optional[Session] = None,
+        servers: str | Sequence[str],
+        session: Session | None = None,
         timeout_ms: float = 10_000,
         greeting_ms: float = 2000,
         silence_ms: float = 3000,
         max_in_flight: int = 64,
         beside_ms: float = 200,
-        credentials: Optional[str] = None,
+        credentials: str | None = None,
     ) -> None:
         new_core = partial(
             Core,
@@ -73,18 +74,18 @@ class AsyncClient:
         self._cores = ProcessLocal(LoopCores(new_core, session), lambda _: LoopCores(new_core, None))
 
     @property
-    def session(self) -> Optional[Session]:
+    def session(self) -> Session | None:
         """The current session, which another client can resume. None before the first connection."""
         return self._cores.get().latest.session
 
     @property
-    def trouble(self) -> Optional[str]:
+    def trouble(self) -> str | None:
         """The reason why the client has no connection. None while it is connected and before the first
         attempt has failed.
         """
         return self._cores.get().latest.trouble()
 
-    async def request(self, value: str, timeout_ms: Optional[float] = None) -> Answer:
+    async def request(self, value: str, timeout_ms: float | None = None) -> Answer:
         """Appends `value` to the log and returns the application's response. Raises DefiniteError (not
         executed), UnknownOutcomeError (possibly executed; see `outcome`) or ExecutedError (executed,
         but without a response).
@@ -93,7 +94,7 @@ class AsyncClient:
         return await self._run(lambda core, waiter: core.request(waiter, value, timeout_ms), Asked(0, 0, value))
 
     async def read(
-        self, value: str, timeout_ms: Optional[float] = None, anywhere: bool = False, age_ms: Optional[float] = None
+        self, value: str, timeout_ms: float | None = None, anywhere: bool = False, age_ms: float | None = None
     ) -> Answer:
         """Like `request`, for a value that changes no state. See `Client.read`."""
         value = checked(value)
@@ -108,7 +109,7 @@ class AsyncClient:
 
         return await self._run(ask, Asked(0, 0, value))
 
-    async def watch(self, value: str, timeout_ms: Optional[float] = None, entry: int = 0) -> AsyncIterator[News]:
+    async def watch(self, value: str, timeout_ms: float | None = None, entry: int = 0) -> AsyncIterator[WatchEvent]:
         """Yields each new response to a read, like `Client.watch`: `async for event in
         client.watch("17")`.
         """
@@ -135,18 +136,18 @@ class AsyncClient:
                 if not cores.is_inherited:
                     core.unwatch(stream)
 
-    async def query(self, entry: int, timeout_ms: Optional[float] = None) -> Answer:
+    async def query(self, entry: int, timeout_ms: float | None = None) -> Answer:
         """Returns the value chosen at a log entry, without changing anything."""
         return await self._run(lambda core, waiter: core.query(waiter, entry, timeout_ms), Asked(0, 0, "", entry))
 
-    async def outcome(self, error: UnknownOutcomeError, timeout_ms: Optional[float] = None) -> Answer:
+    async def outcome(self, error: UnknownOutcomeError, timeout_ms: float | None = None) -> Answer:
         """Resolves an unknown outcome by retrying the request with its original id and number. If it was
         executed, the original response is returned. Otherwise it is executed now. Raises like
         `request`.
         """
         return await self.ask_again(error.asked, timeout_ms)
 
-    async def ask_again(self, asked: Asked, timeout_ms: Optional[float] = None) -> Answer:
+    async def ask_again(self, asked: Asked, timeout_ms: float | None = None) -> Answer:
         """Like `outcome`, for an id and number that the caller has stored. The value must be the original
         one.
         """
@@ -161,7 +162,7 @@ class AsyncClient:
         # Let the loop finish cancelling the connection attempts.
         await asyncio.sleep(0)
 
-    async def __aenter__(self) -> "AsyncClient":
+    async def __aenter__(self) -> AsyncClient:
         return self
 
     async def __aexit__(self, *_: object) -> None:

@@ -3,8 +3,8 @@
 import sys
 import threading
 import time
+from collections.abc import Callable, Generator, Iterator, Sequence
 from functools import partial
-from typing import Callable, Generator, Iterator, List, Optional, Sequence, Union
 
 from .connection import ClusterInfo
 from .core import Core, checked
@@ -15,7 +15,7 @@ from .futures import STALL_S, STALLED, AnswerFuture, wait_for_io_thread
 from .io_thread import CLOSED, IoThread
 from .messages import parse_servers
 from .process import ProcessLocal
-from .watch import News, WatchStream
+from .watch import WatchEvent, WatchStream
 
 # Starts a call on the I/O thread.
 Ask = Callable[[Core, AnswerFuture], None]
@@ -44,14 +44,14 @@ class Client:
 
     def __init__(
         self,
-        servers: Union[str, Sequence[str]],
-        session: Optional[Session] = None,
+        servers: str | Sequence[str],
+        session: Session | None = None,
         timeout_ms: float = 10_000,
         greeting_ms: float = 2000,
         silence_ms: float = 3000,
         max_in_flight: int = 64,
         beside_ms: float = 200,
-        credentials: Optional[str] = None,
+        credentials: str | None = None,
     ) -> None:
         new_core = partial(
             Core,
@@ -68,23 +68,23 @@ class Client:
         )
 
     @property
-    def session(self) -> Optional[Session]:
+    def session(self) -> Session | None:
         """The current session, which another client can resume. None before the first connection."""
         return self._threads.get().core.session
 
     @property
-    def trouble(self) -> Optional[str]:
+    def trouble(self) -> str | None:
         """The reason why the client has no connection, as a timeout error would report it. None while it
         is connected and before the first attempt has failed.
         """
         return self._threads.get().core.trouble()
 
-    def submit(self, value: str, timeout_ms: Optional[float] = None) -> AnswerFuture:
+    def submit(self, value: str, timeout_ms: float | None = None) -> AnswerFuture:
         """Like `request`, but returns a future immediately. Any number of requests may be pending."""
         return self._submit(value, timeout_ms, False, lambda core, future, value: core.request(future, value, timeout_ms))
 
     def submit_read(
-        self, value: str, timeout_ms: Optional[float] = None, anywhere: bool = False, age_ms: Optional[float] = None
+        self, value: str, timeout_ms: float | None = None, anywhere: bool = False, age_ms: float | None = None
     ) -> AnswerFuture:
         """Like `read`, but returns a future immediately."""
 
@@ -97,7 +97,7 @@ class Client:
         return self._submit(value, timeout_ms, True, ask)
 
     def _submit(
-        self, value: str, timeout_ms: Optional[float], is_read: bool, ask: Callable[[Core, AnswerFuture, str], None]
+        self, value: str, timeout_ms: float | None, is_read: bool, ask: Callable[[Core, AnswerFuture, str], None]
     ) -> AnswerFuture:
         try:
             value = checked(value)
@@ -107,7 +107,7 @@ class Client:
             return refused
         return self._run(lambda core, future: ask(core, future, value), Asked(0, 0, value), timeout_ms, is_read)
 
-    def request(self, value: str, timeout_ms: Optional[float] = None) -> Answer:
+    def request(self, value: str, timeout_ms: float | None = None) -> Answer:
         """Appends `value` to the log and returns the application's response. Raises DefiniteError (not
         executed), UnknownOutcomeError (possibly executed; see `outcome`) or ExecutedError (executed,
         but without a response).
@@ -115,7 +115,7 @@ class Client:
         return self._wait(self.submit(value, timeout_ms))
 
     def read(
-        self, value: str, timeout_ms: Optional[float] = None, anywhere: bool = False, age_ms: Optional[float] = None
+        self, value: str, timeout_ms: float | None = None, anywhere: bool = False, age_ms: float | None = None
     ) -> Answer:
         """Like `request`, for a value that changes no state. If the application handles reads, the value
         is not logged and waits for no disk write. The read is still linearizable: it reflects every
@@ -129,7 +129,7 @@ class Client:
         """
         return self._wait(self.submit_read(value, timeout_ms, anywhere, age_ms))
 
-    def watch(self, value: str, timeout_ms: Optional[float] = None, entry: int = 0) -> Iterator[News]:
+    def watch(self, value: str, timeout_ms: float | None = None, entry: int = 0) -> Iterator[WatchEvent]:
         """Watches a read and yields each new response until the caller leaves the loop or closes the
         client:
 
@@ -145,19 +145,19 @@ class Client:
         while not self._threads.is_closed:
             entry = yield from _watch(self._threads.get(), value, self._limit_ms(timeout_ms), entry)
 
-    def query(self, entry: int, timeout_ms: Optional[float] = None) -> Answer:
+    def query(self, entry: int, timeout_ms: float | None = None) -> Answer:
         """Returns the value chosen at a log entry, without changing anything."""
         asked = Asked(0, 0, "", entry)
         return self._wait(self._run(lambda core, future: core.query(future, entry, timeout_ms), asked, timeout_ms))
 
-    def outcome(self, error: UnknownOutcomeError, timeout_ms: Optional[float] = None) -> Answer:
+    def outcome(self, error: UnknownOutcomeError, timeout_ms: float | None = None) -> Answer:
         """Resolves an unknown outcome by retrying the request with its original id and number. If it was
         executed, the original response is returned. Otherwise it is executed now. Raises like
         `request`.
         """
         return self.ask_again(error.asked, timeout_ms)
 
-    def ask_again(self, asked: Asked, timeout_ms: Optional[float] = None) -> Answer:
+    def ask_again(self, asked: Asked, timeout_ms: float | None = None) -> Answer:
         """Like `outcome`, for an id and number that the caller has stored. The value must be the original
         one.
         """
@@ -173,16 +173,16 @@ class Client:
         if not sys.is_finalizing():
             self._threads.get().close()
 
-    def __enter__(self) -> "Client":
+    def __enter__(self) -> Client:
         return self
 
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def _limit_ms(self, timeout_ms: Optional[float]) -> float:
+    def _limit_ms(self, timeout_ms: float | None) -> float:
         return self._timeout_ms if timeout_ms is None else timeout_ms
 
-    def _run(self, ask: Ask, asked: Asked, timeout_ms: Optional[float], is_read: bool = False) -> AnswerFuture:
+    def _run(self, ask: Ask, asked: Asked, timeout_ms: float | None, is_read: bool = False) -> AnswerFuture:
         # No background thread runs during interpreter shutdown.
         if self._threads.is_closed or sys.is_finalizing():
             error = DefiniteError if asked.no == 0 else UnknownOutcomeError
@@ -211,11 +211,11 @@ def _ask(ask: Ask, core: Core, future: AnswerFuture) -> None:
         future.settle(error)
 
 
-def _watch(thread: IoThread, value: str, timeout_ms: float, entry: int) -> Generator[News, None, int]:
+def _watch(thread: IoThread, value: str, timeout_ms: float, entry: int) -> Generator[WatchEvent, None, int]:
     """Runs a watch until the thread is closed or the process has forked. Returns the last entry."""
     ready = threading.Event()
     # The I/O thread adds the stream.
-    opened: List[WatchStream] = []
+    opened: list[WatchStream] = []
     deadline = time.monotonic() + timeout_ms / 1000
 
     def open_stream() -> None:

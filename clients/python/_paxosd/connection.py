@@ -3,7 +3,8 @@
 import asyncio
 import os
 import socket
-from typing import Any, Callable, Dict, List, Optional, cast
+from collections.abc import Callable
+from typing import Any, cast
 
 from .credentials import Credentials
 from .errors import ProtocolError
@@ -30,10 +31,10 @@ class ClusterInfo:
         # The cluster name. Empty until a node has sent one.
         self.cluster = ""
         # The latest member addresses. The configured servers may all be replaced eventually.
-        self.members: List[Server] = []
+        self.members: list[Server] = []
         # Alternate addresses of host names. They are tried like other servers, because the first address may
         # be unroutable or accept connections without responding.
-        self.others: Dict[Server, List[Server]] = {}
+        self.others: dict[Server, list[Server]] = {}
 
     def redirected(self, message: Received) -> None:
         """Records the leader's IP address from a redirect, for clients that cannot resolve its host name."""
@@ -46,11 +47,11 @@ class ClusterInfo:
         if message.members:
             self.members = servers_in(message.members)
 
-    def with_members(self, servers: List[Server]) -> List[Server]:
+    def with_members(self, servers: list[Server]) -> list[Server]:
         """Returns the given servers and the discovered members."""
         return list(dict.fromkeys([*servers, *self.members]))
 
-    def with_alternates(self, servers: List[Server]) -> List[Server]:
+    def with_alternates(self, servers: list[Server]) -> list[Server]:
         """Returns the given servers, the discovered members and their alternate addresses."""
         others = [other for found in list(self.others.values()) for other in found]
         return list(dict.fromkeys([*self.with_members(servers), *others]))
@@ -64,14 +65,14 @@ class Connection(asyncio.Protocol):
         server: Server,
         on_message: Callable[[Received], None],
         on_closed: Callable[[str], None],
-        credentials: Optional[Credentials] = None,
-        cluster_info: Optional[ClusterInfo] = None,
+        credentials: Credentials | None = None,
+        cluster_info: ClusterInfo | None = None,
     ) -> None:
         self.server = server
         self._credentials = credentials
         self._identity = credentials.newest() if credentials is not None else None
         # The token and cluster name to add to the first message. Nodes of other clusters refuse it.
-        self._first: Dict[str, str] = {}
+        self._first: dict[str, str] = {}
         if self._identity is not None:
             self._first["token"] = self._identity.token
         if cluster_info is not None and cluster_info.cluster:
@@ -81,13 +82,13 @@ class Connection(asyncio.Protocol):
         # Output buffered until the connection is open.
         self._early = b""
         self._cluster_info = cluster_info
-        self._socket: Optional[socket.socket] = None
-        self._transport: Optional[asyncio.Transport] = None
+        self._socket: socket.socket | None = None
+        self._transport: asyncio.Transport | None = None
         self._rest = bytearray()
         self._searched = 0
         self._is_dropped = False
         # The file status of the socket, which identifies it after its descriptor has been reused.
-        self._status: Optional[os.stat_result] = None
+        self._status: os.stat_result | None = None
         self._process = current_process()
         self._process.resources.add(self)
 
@@ -117,7 +118,7 @@ class Connection(asyncio.Protocol):
                     if self._credentials is not None:
                         reason = self._credentials.explain(error)
                     self._close_socket()
-                    reasons.append(reason if len(found) == 1 else "%s (%s)" % (reason, address[0]))
+                    reasons.append(reason if len(found) == 1 else f"{reason} ({address[0]})")
         except OSError as error:
             reasons.append(error.strerror or str(error))
         except asyncio.CancelledError:
@@ -154,7 +155,7 @@ class Connection(asyncio.Protocol):
             if end < 0:
                 self._searched = len(self._rest)
                 if self._searched > MAX_LINE_BYTES:
-                    self._end("the node sent a line longer than %d bytes" % MAX_LINE_BYTES)
+                    self._end(f"the node sent a line longer than {MAX_LINE_BYTES} bytes")
                 return
             line = bytes(self._rest[:end])
             del self._rest[: end + 1]
@@ -165,7 +166,7 @@ class Connection(asyncio.Protocol):
         try:
             messages = decode_line(line)
         except ProtocolError as error:
-            return self._end("invalid message from the node: %s" % error)
+            return self._end(f"invalid message from the node: {error}")
         for message in messages:
             if message.type == CLIENT_REDIRECT and self._cluster_info is not None:
                 self._cluster_info.redirected(message)
@@ -177,10 +178,10 @@ class Connection(asyncio.Protocol):
     def eof_received(self) -> None:
         self._end("the node closed the connection")
 
-    def connection_lost(self, exc: Optional[Exception]) -> None:
+    def connection_lost(self, exc: Exception | None) -> None:
         self._end(str(exc) if exc else "the node closed the connection")
 
-    def send(self, message: Dict[str, Any]) -> None:
+    def send(self, message: dict[str, Any]) -> None:
         if self._over:
             return
         if self._first:

@@ -2,8 +2,9 @@
 
 import asyncio
 from collections import deque
+from collections.abc import Callable
 from functools import partial
-from typing import Any, Callable, Deque, Dict, List, Optional, Set, Tuple
+from typing import Any
 
 from .connection import ClusterInfo, Connection
 from .credentials import Credentials
@@ -48,12 +49,12 @@ class Core:
 
     def __init__(
         self,
-        servers: List[Server],
-        session: Optional[Session],
+        servers: list[Server],
+        session: Session | None,
         timeout_ms: float,
         limits: Limits,
         max_in_flight: int,
-        credentials: Optional[Credentials],
+        credentials: Credentials | None,
         cluster_info: ClusterInfo,
     ) -> None:
         self.servers = servers
@@ -66,9 +67,9 @@ class Core:
         self.closed = False
         # The session has ended. No new request is sent in it, but requests in flight may still complete.
         self.retiring = False
-        self.connection: Optional[Connection] = None
+        self.connection: Connection | None = None
         # Detects a server that stops responding on the current connection.
-        self.detector: Optional[FailureDetector] = None
+        self.detector: FailureDetector | None = None
         callbacks = LeaderFinderCallbacks(
             session=lambda: 0 if self.session is None else self.session.id,
             is_waiting=lambda: bool(self.numbered or self.waiting),
@@ -81,23 +82,23 @@ class Core:
         self.finder = LeaderFinder(servers, limits, callbacks, credentials, self.cluster_info)
         self.follower_reads = FollowerReads(servers, limits, credentials, self.cluster_info)
         # Pending reads of a client that cannot open a session.
-        self.reading: Set["asyncio.Task[None]"] = set()
-        self.streams: Set[WatchStream] = set()
+        self.reading: set[asyncio.Task[None]] = set()
+        self.streams: set[WatchStream] = set()
         # The number of requests submitted so far.
         self.enqueued = 0
-        self.waiting: Deque[Pending] = deque()
-        self.numbered: Dict[int, Pending] = {}
+        self.waiting: deque[Pending] = deque()
+        self.numbered: dict[int, Pending] = {}
         # Helper clients, each of which resolves an unknown outcome in an earlier session.
-        self.others: Set["Core"] = set()
+        self.others: set[Core] = set()
         # Called when no request is pending.
         self.on_idle: Callable[[], None] = lambda: None
 
-    def request(self, future: Waiter, value: str, timeout_ms: Optional[float], read: bool = False) -> None:
+    def request(self, future: Waiter, value: str, timeout_ms: float | None, read: bool = False) -> None:
         if read and self._reads_only():
             return self.read_from_follower(future, value, timeout_ms, 0)
         self._enqueue(Pending(value, None, read), future, timeout_ms)
 
-    def read_from_follower(self, future: Waiter, value: str, timeout_ms: Optional[float], age_ms: float) -> None:
+    def read_from_follower(self, future: Waiter, value: str, timeout_ms: float | None, age_ms: float) -> None:
         """Performs a follower read. If no server responds in time, the leader gets the remaining timeout."""
         limit_ms = self.timeout_ms if timeout_ms is None else timeout_ms
         loop = asyncio.get_running_loop()
@@ -107,7 +108,7 @@ class Core:
             return task.add_done_callback(self.reading.discard)
         began = loop.time()
 
-        def done(answer: Optional[Answer]) -> None:
+        def done(answer: Answer | None) -> None:
             if answer is not None:
                 future.settle(answer)
             elif future.cancelled():
@@ -122,7 +123,7 @@ class Core:
     def _reads_only(self) -> bool:
         return self.credentials is not None and self.credentials.reads_only
 
-    def watch(self, value: str, timeout_ms: Optional[float], entry: int, wake: Callable[[], None]) -> WatchStream:
+    def watch(self, value: str, timeout_ms: float | None, entry: int, wake: Callable[[], None]) -> WatchStream:
         limit_ms = self.timeout_ms if timeout_ms is None else timeout_ms
         stream = WatchStream(value, limit_ms, entry, self.servers, self.limits, self.credentials, self.cluster_info, wake)
         self.streams.add(stream)
@@ -134,10 +135,10 @@ class Core:
         self.streams.discard(stream)
         stream.close()
 
-    def query(self, future: Waiter, entry: int, timeout_ms: Optional[float]) -> None:
+    def query(self, future: Waiter, entry: int, timeout_ms: float | None) -> None:
         self._enqueue(Pending("", entry), future, timeout_ms)
 
-    def ask_again(self, future: Waiter, asked: Asked, timeout_ms: Optional[float]) -> None:
+    def ask_again(self, future: Waiter, asked: Asked, timeout_ms: float | None) -> None:
         if asked.entry is not None:
             return self.query(future, asked.entry, timeout_ms)
         if self.session is None or self.session.id != asked.id:
@@ -151,7 +152,7 @@ class Core:
         self._number(pending, asked.no)
         self._pump()
 
-    def _ask_in_its_session(self, future: Waiter, asked: Asked, timeout_ms: Optional[float]) -> None:
+    def _ask_in_its_session(self, future: Waiter, asked: Asked, timeout_ms: float | None) -> None:
         session = Session(asked.id, asked.no + 1)
         other = Core(self.servers, session, self.timeout_ms, self.limits, self.max_in_flight, self.credentials, ClusterInfo())
         other.cluster_info.cluster, other.cluster_info.members = self.cluster_info.cluster, self.cluster_info.members
@@ -159,7 +160,7 @@ class Core:
         self.others.add(other)
         other.ask_again(future, asked, timeout_ms)
 
-    def _part_with(self, other: "Core") -> None:
+    def _part_with(self, other: Core) -> None:
         self.others.discard(other)
         other.close()
 
@@ -213,12 +214,12 @@ class Core:
         self._reject_all(code, text)
         self._settled()
 
-    def trouble(self) -> Optional[str]:
+    def trouble(self) -> str | None:
         """Returns the reason why the client has no connection. Thread-safe."""
         reason = self.finder.reason() if self.connection is None else None
-        return "%s: %s" % reason if reason else None
+        return "{}: {}".format(*reason) if reason else None
 
-    def _enqueue(self, pending: Pending, future: Waiter, timeout_ms: Optional[float]) -> None:
+    def _enqueue(self, pending: Pending, future: Waiter, timeout_ms: float | None) -> None:
         self._join(pending, future, timeout_ms)
         self.enqueued += 1
         pending.order = self.enqueued
@@ -227,7 +228,7 @@ class Core:
         self.waiting.append(pending)
         self._pump()
 
-    def _join(self, pending: Pending, future: Waiter, timeout_ms: Optional[float]) -> None:
+    def _join(self, pending: Pending, future: Waiter, timeout_ms: float | None) -> None:
         """Attaches a caller, with its own timeout, to a request."""
         limit_ms = self.timeout_ms if timeout_ms is None else timeout_ms
         pending.futures[future] = call_later(limit_ms, partial(self._expire, pending, future, limit_ms))
@@ -287,7 +288,7 @@ class Core:
 
     def _send(self, pending: Pending, connection: Connection) -> None:
         pending.in_flight = True
-        request: Dict[str, Any] = {"id": pending.id, "no": pending.no}
+        request: dict[str, Any] = {"id": pending.id, "no": pending.no}
         if pending.entry is None:
             request["value"] = pending.value
         else:
@@ -313,14 +314,14 @@ class Core:
         # Any previous connection has been unresponsive for too long.
         self._disconnect()
         if asked > 0 and greeting.id != asked:
-            self._lose_session("session-lost", "the node assigned session %d instead of %d" % (greeting.id, asked))
+            self._lose_session("session-lost", f"the node assigned session {greeting.id} instead of {asked}")
         self.session = Session(greeting.id, max(greeting.no, 1 if self.session is None else self.session.no))
         self.connection = connection
         acts = DetectorActions(
             ask=lambda: connection.send(PING),
             doubt=lambda: self.finder.start(connection.server),
             trust=self.finder.stop,
-            give_up=lambda: self._lost(UNREACHABLE, "no response for %d ms" % self.limits.silence_ms),
+            give_up=lambda: self._lost(UNREACHABLE, f"no response for {self.limits.silence_ms} ms"),
         )
         self.detector = FailureDetector(self.limits, acts)
         connection.on_message, connection.on_closed = self._take, partial(self._lost, UNREACHABLE)
@@ -351,7 +352,7 @@ class Core:
         pending.resolve(message)
         self._settled()
 
-    def _find(self, message: Received) -> Optional[Pending]:
+    def _find(self, message: Received) -> Pending | None:
         """Finds the request that a message refers to. A query response may carry the number of the request
         that it found.
         """
@@ -362,7 +363,7 @@ class Core:
             return pending
         return self._find_query(message) if message.noset else None
 
-    def _find_query(self, message: Received) -> Optional[Pending]:
+    def _find_query(self, message: Received) -> Pending | None:
         asking = (pending for pending in self.numbered.values() if pending.in_flight)
         return next((pending for pending in asking if pending.entry == message.entry), None)
 
@@ -390,7 +391,7 @@ class Core:
             self._reject(pending, certainty_after(pending.doubt, code), code, text)
         self._settled()
 
-    def _only_one_in_flight(self, code: str) -> Optional[Pending]:
+    def _only_one_in_flight(self, code: str) -> Pending | None:
         """The error for a malformed request has no number, but is unambiguous if only one request is in
         flight.
         """
@@ -490,14 +491,14 @@ class Core:
         if pending.doubt or pending.in_flight:
             trouble = self.trouble()
             why = "; " + trouble if trouble else ""
-            error = pending.error("unknown", "timeout", "no response within %d ms%s" % (limit_ms, why))
+            error = pending.error("unknown", "timeout", f"no response within {limit_ms} ms{why}")
         else:
             code, text = self._why_unsent(pending)
-            error = pending.error("definite", code, "%s (timed out after %d ms)" % (text, limit_ms))
+            error = pending.error("definite", code, f"{text} (timed out after {limit_ms} ms)")
         future.settle(error)
         self._dismiss(pending, future)
 
-    def _why_unsent(self, pending: Pending) -> Tuple[str, str]:
+    def _why_unsent(self, pending: Pending) -> tuple[str, str]:
         if pending.refusal is not None:
             return pending.refusal
         if self.connection is not None:
@@ -511,5 +512,5 @@ def checked(value: str) -> str:
     cost = value_cost(value)
     if cost <= MAX_VALUE_COST:
         return value
-    text = "the value has size %d, which exceeds the limit of %d" % (cost, MAX_VALUE_COST)
+    text = f"the value has size {cost}, which exceeds the limit of {MAX_VALUE_COST}"
     raise DefiniteError("value-too-large", text, Asked(0, 0, value))

@@ -4,7 +4,8 @@ import os
 import re
 import ssl
 import stat
-from typing import Any, Dict, Mapping, Optional, Tuple
+from collections.abc import Mapping
+from typing import Any
 
 from .messages import without_secrets
 
@@ -38,9 +39,9 @@ class Credentials:
 
     def __init__(self, path: str) -> None:
         self.path = path
-        self._identity: Optional[Identity] = None
+        self._identity: Identity | None = None
         # File metadata that detects a change since the last read.
-        self._stamp: Tuple[Any, ...] = ()
+        self._stamp: tuple[Any, ...] = ()
 
     def read(self) -> Identity:
         """Reloads the file if it has changed. Raises ValueError with the cause and the remedy."""
@@ -49,8 +50,8 @@ class Credentials:
             file = os.open(self.path, os.O_RDONLY | getattr(os, "O_NONBLOCK", 0))
         except OSError as error:
             is_absent = isinstance(error, FileNotFoundError)
-            why = "no such file" if is_absent else "open failed (%s)" % error.strerror
-            raise ValueError("cannot read client file %s: %s" % (self.path, why)) from error
+            why = "no such file" if is_absent else f"open failed ({error.strerror})"
+            raise ValueError(f"cannot read client file {self.path}: {why}") from error
         try:
             found = os.fstat(file)
             stamp = (found.st_ino, found.st_mtime_ns, found.st_size, found.st_mode)
@@ -84,10 +85,10 @@ class Credentials:
                 return "the node's certificate is expired or not yet valid; check the system clock"
             if self._identity is not None and self._identity.name != NODE_NAME:
                 how = "start the node with --tls-cert and --tls-key, or create the client file without --name"
-                what = "the node has no certificate for %s from a CA trusted by %s" % (self._identity.name, self.path)
-                return "%s; %s" % (what, how)
+                what = f"the node has no certificate for {self._identity.name} from a CA trusted by {self.path}"
+                return f"{what}; {how}"
             how = "the file belongs to another cluster, or the cluster key was rotated"
-            return "the node's certificate does not match %s: %s" % (self.path, how)
+            return f"the node's certificate does not match {self.path}: {how}"
         # A node without a cluster key responds in plain text or not at all.
         if isinstance(error, (ssl.SSLError, ConnectionResetError)):
             return "TLS handshake failed: the node has no key and needs no client file, or this is not a paxosd node"
@@ -95,23 +96,23 @@ class Credentials:
 
     def _check(self, found: os.stat_result) -> None:
         if not stat.S_ISREG(found.st_mode):
-            raise ValueError("%s is not a file" % self.path)
+            raise ValueError(f"{self.path} is not a file")
         if os.name == "posix" and found.st_mode & OTHERS:
-            raise ValueError("%s is accessible to other users; run: chmod o= %s" % (self.path, self.path))
+            raise ValueError(f"{self.path} is accessible to other users; run: chmod o= {self.path}")
         if found.st_size > MAX_FILE_BYTES:
-            raise ValueError("%s is too large for a client file" % self.path)
+            raise ValueError(f"{self.path} is too large for a client file")
 
     def _decode(self, data: bytes) -> str:
         """Decodes UTF-8, removes a byte-order mark and trailing whitespace, and converts line endings to LF."""
-        # UTF-16 starts with a byte-order mark or with an ASCII character, of which one byte is zero.
-        if re.match(rb"\xff\xfe|\xfe\xff|\0[^\0]|[^\0]\0", data):
-            raise ValueError("%s is encoded as UTF-16; save it as UTF-8" % self.path)
-        return b"\n".join(line.rstrip() for line in data.splitlines()).decode("utf-8-sig", "replace")
+        try:
+            return b"\n".join(line.rstrip() for line in data.splitlines()).decode("utf-8-sig")
+        except UnicodeDecodeError:
+            raise ValueError(f"{self.path} is not UTF-8 text; save it as UTF-8") from None
 
     def _parse(self, text: str) -> Identity:
         if re.search(r"^\s*pxk1\.", text, re.MULTILINE):
             how = '"paxosd key client" creates a client file from it'
-            raise ValueError("%s contains a cluster key, which is only for nodes; %s" % (self.path, how))
+            raise ValueError(f"{self.path} contains a cluster key, which is only for nodes; {how}")
         token = re.search(r"^token (pxt1\.[\w.-]+)\s*$", text, re.MULTILINE | re.ASCII)
         certificates = re.findall(
             "^-----BEGIN CERTIFICATE-----$[^-]*^-----END CERTIFICATE-----$", text, re.MULTILINE
@@ -119,7 +120,7 @@ class Credentials:
         name = re.search(r"^name ([\w.-]+)\s*$", text, re.MULTILINE | re.ASCII)
         if token is None or not (certificates or name):
             how = '"paxosd key client" writes a line "token …" and certificates'
-            raise ValueError("%s is not a client file or is truncated: %s" % (self.path, how))
+            raise ValueError(f"{self.path} is not a client file or is truncated: {how}")
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.minimum_version = ssl.TLSVersion.TLSv1_3
         try:
@@ -128,15 +129,15 @@ class Credentials:
             else:
                 context.load_default_certs()
         except ssl.SSLError as error:
-            raise ValueError("the certificates in %s are invalid; copy the file again" % self.path) from error
+            raise ValueError(f"the certificates in {self.path} are invalid; copy the file again") from error
         return Identity(token.group(1), name.group(1) if name else NODE_NAME, context)
 
 
 # Client files by path, so that all clients of a process share one TLS context.
-_files: Dict[str, Credentials] = {}
+_files: dict[str, Credentials] = {}
 
 
-def find_credentials(path: Optional[str], env: Mapping[str, str] = os.environ) -> Optional[Credentials]:
+def find_credentials(path: str | None, env: Mapping[str, str] = os.environ) -> Credentials | None:
     """Returns the client file at `path`, or by default the one in PAXOSD_CLIENT. Returns None if the path
     is unset or empty. Raises ValueError if the file is invalid.
     """
@@ -151,8 +152,8 @@ def find_credentials(path: Optional[str], env: Mapping[str, str] = os.environ) -
     return file
 
 
-def advise(code: str, text: str, credentials: Optional[Credentials]) -> str:
+def advise(code: str, text: str, credentials: Credentials | None) -> str:
     """Adds the remedy to an authentication error if the client has no credentials."""
     if code != "not-allowed" or credentials is not None or not re.search(r"\b(token|TLS)\b", text):
         return text
-    return '%s; specify a client file with "credentials", %s or --as' % (text, VARIABLE)
+    return f'{text}; specify a client file with "credentials", {VARIABLE} or --as'

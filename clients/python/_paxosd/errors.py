@@ -1,6 +1,6 @@
 """Results and errors of requests (clients/README.md, "Client")."""
 
-from typing import Any, NamedTuple, Optional, Tuple, Type
+from typing import Any, NamedTuple
 
 # The certainty of each error code ("Errors"). definite: the request was not executed and never will be.
 # unknown: it may have been executed; retry with the same id and number. executed: it was executed, but its
@@ -56,10 +56,7 @@ class Asked(NamedTuple):
     id: int
     no: int
     value: str
-    entry: Optional[int] = None
-
-
-RequestInfo = Asked
+    entry: int | None = None
 
 
 class RequestError(Exception):
@@ -72,19 +69,14 @@ class RequestError(Exception):
         self.code = code
         self.asked = asked
 
-    def __reduce__(self) -> Tuple[Any, ...]:
+    def __reduce__(self) -> tuple[Any, ...]:
         """Lets `pickle` and `copy` restore the error, as process pools do. They would otherwise pass only
         the message to the constructor.
         """
         return _restore, (type(self), *self.args), self.__dict__
 
-    @property
-    def request_info(self) -> RequestInfo:
-        """An alias of `asked`."""
-        return self.asked
 
-
-def _restore(kind: Type[RequestError], *args: object) -> RequestError:
+def _restore(kind: type[RequestError], *args: object) -> RequestError:
     return kind.__new__(kind, *args)
 
 

@@ -2,7 +2,8 @@
 
 import asyncio
 import math
-from typing import Callable, NamedTuple, Optional
+from collections.abc import Callable
+from typing import NamedTuple
 
 from .process import current_process
 
@@ -10,7 +11,7 @@ from .process import current_process
 RECOVERY = 0.99
 
 
-def call_later(delay_ms: float, callback: Callable[[], None]) -> Optional[asyncio.TimerHandle]:
+def call_later(delay_ms: float, callback: Callable[[], None]) -> asyncio.TimerHandle | None:
     """Calls back after `delay_ms`, or never if it is infinite. Pending input is read first. A forked child
     that runs its parent's event loop does not call back.
     """
@@ -70,7 +71,7 @@ class FailureDetector:
         self._passed_ms = 0.0
         self._begun = 0.0
         self._watching = False
-        self._timer: Optional[asyncio.TimerHandle] = None
+        self._timer: asyncio.TimerHandle | None = None
         self._enter("calm")
 
     def begin(self) -> None:
@@ -121,7 +122,7 @@ class FailureDetector:
         if act is not None:
             act()
 
-    def _check(self, passed_ms: float) -> Optional[Callable[[], None]]:
+    def _check(self, passed_ms: float) -> Callable[[], None] | None:
         """Evaluates the input since the last check and returns the action to take."""
         heard, stage = self._received, self._stage
         self._received = "nothing"

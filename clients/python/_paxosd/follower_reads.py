@@ -1,7 +1,8 @@
 """Follower reads (clients/README.md, "Client")."""
 
 import asyncio
-from typing import Any, Callable, Dict, List, NamedTuple, Optional, Tuple
+from collections.abc import Callable
+from typing import Any, NamedTuple
 
 from .connection import ClusterInfo, Connection
 from .credentials import Credentials
@@ -32,12 +33,12 @@ NO_RESPONSE = (UNREACHABLE, "no server responded")
 
 class PendingRead(NamedTuple):
     no: int
-    message: Dict[str, Any]
+    message: dict[str, Any]
     # Called once, with None if the read must fall back to the leader.
-    done: Callable[[Optional[Answer]], None]
-    timer: Optional[asyncio.TimerHandle]
+    done: Callable[[Answer | None], None]
+    timer: asyncio.TimerHandle | None
 
-    def finish(self, answer: Optional[Answer]) -> None:
+    def finish(self, answer: Answer | None) -> None:
         if self.timer is not None:
             self.timer.cancel()
         self.done(answer)
@@ -46,23 +47,25 @@ class PendingRead(NamedTuple):
 class FollowerReads:
     """Sends reads to the first working server over a connection without a session."""
 
-    def __init__(self, servers: List[Server], limits: Limits, credentials: Optional[Credentials], cluster_info: ClusterInfo) -> None:
+    def __init__(
+        self, servers: list[Server], limits: Limits, credentials: Credentials | None, cluster_info: ClusterInfo
+    ) -> None:
         self.servers = servers
         self.credentials = credentials
         self.cluster_info = cluster_info
         # A read without a response after `beside_ms` is sent to the leader.
         self.limits = limits
-        self.connection: Optional[Connection] = None
-        self.opening: Optional["asyncio.Task[None]"] = None
+        self.connection: Connection | None = None
+        self.opening: asyncio.Task[None] | None = None
         self.last_no = 0
-        self.sent: Dict[int, PendingRead] = {}
-        self.waiting: List[PendingRead] = []
+        self.sent: dict[int, PendingRead] = {}
+        self.waiting: list[PendingRead] = []
         # The time until which each failed server is skipped.
-        self.paused: Dict[Server, float] = {}
+        self.paused: dict[Server, float] = {}
         # The most recent error from a server, or else a timeout.
-        self.refusal: Optional[Tuple[str, str]] = None
+        self.refusal: tuple[str, str] | None = None
         # The target of the last redirect, for a client that cannot open a session.
-        self.leader: Optional[Server] = None
+        self.leader: Server | None = None
         self.alone = False
         self.closed = False
 
@@ -78,7 +81,7 @@ class FollowerReads:
             code, text = ("closed", "the client was closed") if self.closed else self.refusal or NO_RESPONSE
             if self.closed or left_ms <= 0 or (rounds and code == NOT_ALLOWED):
                 return future.settle(DefiniteError(code, text, Asked(0, 0, value)))
-            answered: "asyncio.Future[Optional[Answer]]" = loop.create_future()
+            answered: asyncio.Future[Answer | None] = loop.create_future()
             self.read(value, age_ms, answered.set_result, min(left_ms, self.limits.greeting_ms))
             answer = await answered
             if answer is not None:
@@ -94,8 +97,8 @@ class FollowerReads:
         self,
         value: str,
         age_ms: float,
-        done: Callable[[Optional[Answer]], None],
-        wait_ms: Optional[float] = None,
+        done: Callable[[Answer | None], None],
+        wait_ms: float | None = None,
     ) -> None:
         self.last_no += 1
         no = self.last_no
@@ -120,13 +123,13 @@ class FollowerReads:
             self.sent[wanted.no] = wanted
             self.connection.send(wanted.message)
 
-    def _next(self) -> Optional[Server]:
+    def _next(self) -> Server | None:
         """Returns the first server that has not failed recently."""
         now = asyncio.get_running_loop().time()
         servers = self.cluster_info.with_alternates([*self.servers, *([self.leader] if self.leader else [])])
         return next((one for one in servers if self.paused.get(one, 0) <= now), None)
 
-    def _connect(self) -> Optional[Connection]:
+    def _connect(self) -> Connection | None:
         server = self._next()
         if server is None:
             return None
@@ -161,7 +164,7 @@ class FollowerReads:
     def _fail(self, code: str, text: str) -> None:
         """Records a failure. The server is not skipped if it only closed an idle connection."""
         if self.connection is not None:
-            self.refusal = (code, "%s: %s" % (format_server(self.connection.server), text))
+            self.refusal = (code, f"{format_server(self.connection.server)}: {text}")
         self._pause()
 
     def _pause(self) -> None:

@@ -6,8 +6,9 @@ import logging
 import threading
 import time
 from collections import deque
+from collections.abc import Callable
 from concurrent.futures import CancelledError, Future
-from typing import Any, Callable, Deque, Optional, Protocol, Set, Tuple
+from typing import Any, Protocol
 
 from .errors import Answer, Asked, request_error
 from .process import current_process
@@ -57,8 +58,8 @@ class Callbacks:
         self._process = current_process()
         # Reentrant, because signal handlers and finalizers also cancel requests and close the client.
         self._changed = threading.Condition(threading.RLock())
-        self._queue: Deque[Tuple[Callback, "Future[Answer]"]] = deque()
-        self._thread: Optional[threading.Thread] = None
+        self._queue: deque[tuple[Callback, Future[Answer]]] = deque()
+        self._thread: threading.Thread | None = None
         self._is_started = False
         self._stopped = False
 
@@ -76,7 +77,7 @@ class Callbacks:
             raise
         self._thread = thread
 
-    def run(self, callback: Callback, future: "Future[Answer]") -> None:
+    def run(self, callback: Callback, future: Future[Answer]) -> None:
         if self._process is not current_process():
             return  # the parent runs it
         with self._changed:
@@ -106,7 +107,7 @@ class Callbacks:
             _call(*self._queue.popleft())
 
 
-def _call(callback: Callback, future: "Future[Answer]") -> None:
+def _call(callback: Callback, future: Future[Answer]) -> None:
     try:
         callback(future)
     except Exception:
@@ -116,10 +117,10 @@ def _call(callback: Callback, future: "Future[Answer]") -> None:
 class FutureContext:
     """State shared by the futures of one client in one process."""
 
-    def __init__(self, on_cancel: Callable[["AnswerFuture"], None]) -> None:
+    def __init__(self, on_cancel: Callable[[AnswerFuture], None]) -> None:
         self.on_cancel = on_cancel
         self.callbacks = Callbacks()
-        self.unanswered: Set["AnswerFuture"] = set()
+        self.unanswered: set[AnswerFuture] = set()
 
 
 class AnswerFuture(Future):  # type: ignore[type-arg]
@@ -142,15 +143,15 @@ class AnswerFuture(Future):  # type: ignore[type-arg]
         current_process()
         return super().done()
 
-    def result(self, timeout: Optional[float] = None) -> Any:
+    def result(self, timeout: float | None = None) -> Any:
         self._enforce_deadline(timeout)
         return super().result(timeout)
 
-    def exception(self, timeout: Optional[float] = None) -> Optional[BaseException]:
+    def exception(self, timeout: float | None = None) -> BaseException | None:
         self._enforce_deadline(timeout)
         return super().exception(timeout)
 
-    def _enforce_deadline(self, timeout: Optional[float]) -> None:
+    def _enforce_deadline(self, timeout: float | None) -> None:
         """Waits for the result and fails the request if none arrives, unless `timeout` would end first."""
         if self.done():
             return

@@ -2,7 +2,8 @@
 
 import asyncio
 import re
-from typing import Any, Callable, Dict, NamedTuple, Optional
+from collections.abc import Callable
+from typing import Any, NamedTuple
 
 from .connection import ClusterInfo, Connection
 from .credentials import Credentials, advise
@@ -27,7 +28,7 @@ class HandshakeResult(NamedTuple):
     """The result of a handshake: connected, redirected to `leader`, or refused with `code` and `text`."""
 
     kind: str
-    connection: Optional[Connection] = None
+    connection: Connection | None = None
     id: int = 0
     no: int = 0
     leader: Server = ("", 0)
@@ -44,7 +45,7 @@ def read_redirect(message: Received) -> HandshakeResult:
     return HandshakeResult("refused", code="no-leader", text="the redirect contains no leader address")
 
 
-def read_handshake_result(message: Received, connection: Connection) -> Optional[HandshakeResult]:
+def read_handshake_result(message: Received, connection: Connection) -> HandshakeResult | None:
     if message.type == CLIENT_CONN and message.id > 0:
         return HandshakeResult("connected", connection, message.id, message.no, cluster=message.cluster)
     if message.type == CLIENT_CONN:
@@ -70,7 +71,7 @@ class Handshake:
         limits: Limits,
         on_done: Callable[[HandshakeResult], None],
         on_alive: Callable[[], None],
-        credentials: Optional[Credentials],
+        credentials: Credentials | None,
         cluster_info: ClusterInfo,
     ) -> None:
         # The session to resume, or 0 for a new one.
@@ -84,7 +85,7 @@ class Handshake:
         self._opening = asyncio.get_running_loop().create_task(self._connection.open())
         self._question = call_later(limits.beside_ms, self._ask)
         self._deadline = call_later(limits.greeting_ms, self._check)
-        hello: Dict[str, Any] = {"type": CLIENT_CONNECT_REQUEST, "watch": True}
+        hello: dict[str, Any] = {"type": CLIENT_CONNECT_REQUEST, "watch": True}
         self._connection.send({**hello, "request": {"id": session}} if session else hello)
 
     def give_up(self) -> None:
@@ -121,7 +122,7 @@ class Handshake:
 
     def _check(self) -> None:
         if not self._lives:
-            return self._unreachable("no response within %d ms" % self._greeting_ms)
+            return self._unreachable(f"no response within {self._greeting_ms} ms")
         self._lives = False
         self._ask()
         self._deadline = call_later(self._greeting_ms, self._check)

@@ -8,7 +8,7 @@ import asyncio
 import itertools
 import threading
 from collections import deque
-from typing import Callable, Deque, Optional, Set
+from collections.abc import Callable
 
 from .core import Core
 from .errors import Session
@@ -27,17 +27,17 @@ class IoThread:
         self.core = core
         self.context = FutureContext(self._give_up)
         # The events on which watches wait.
-        self.watchers: Set[threading.Event] = set()
+        self.watchers: set[threading.Event] = set()
         # Why the thread has ended, once it has.
-        self.end_reason: Optional[str] = None
+        self.end_reason: str | None = None
         self._process = current_process()
         self._process.resources.add(self)
         self._is_released = False
         self._is_native = not threads_are_greenlets()
-        self._jobs: Deque[Callable[[], object]] = deque()
+        self._jobs: deque[Callable[[], object]] = deque()
         self._posted = itertools.count()
-        self._loop: Optional[PrivateLoop] = None
-        self._thread: Optional[threading.Thread] = None
+        self._loop: PrivateLoop | None = None
+        self._thread: threading.Thread | None = None
 
     @property
     def is_ended(self) -> bool:
@@ -47,7 +47,7 @@ class IoThread:
         return self._is_released or self.end_reason is not None or is_outdated
 
     @property
-    def unused_session(self) -> Optional[Session]:
+    def unused_session(self) -> Session | None:
         """The session that the client was to resume, if no job has used it."""
         return self.core.session if self._thread is None and not self.is_inherited else None
 
@@ -106,7 +106,7 @@ class IoThread:
             self._thread = threading.Thread(target=self._run, name="paxosd-client", daemon=True)
             self._thread.start()
         except RuntimeError as error:
-            self._end("cannot start the client's I/O thread: %s" % error)
+            self._end(f"cannot start the client's I/O thread: {error}")
         except BaseException:
             # A signal handler has raised. The thread may or may not run, so the client needs a new one.
             self.release()
@@ -121,7 +121,7 @@ class IoThread:
         except Forked:
             pass
         except BaseException as error:
-            reason = "the client's I/O thread failed: %r" % error
+            reason = f"the client's I/O thread failed: {error!r}"
         if not self.is_inherited:
             self.core.abandon()
             self._end(reason)

@@ -1,7 +1,8 @@
 """Leader discovery (clients/README.md, "Client")."""
 
 import asyncio
-from typing import Callable, Dict, List, NamedTuple, Optional, Tuple
+from collections.abc import Callable
+from typing import NamedTuple
 
 from .connection import ClusterInfo
 from .credentials import Credentials
@@ -42,7 +43,12 @@ class LeaderFinder:
     """
 
     def __init__(
-        self, servers: List[Server], limits: Limits, callbacks: LeaderFinderCallbacks, credentials: Optional[Credentials], cluster_info: ClusterInfo
+        self,
+        servers: list[Server],
+        limits: Limits,
+        callbacks: LeaderFinderCallbacks,
+        credentials: Credentials | None,
+        cluster_info: ClusterInfo,
     ) -> None:
         # The configured servers.
         self._servers = servers
@@ -55,18 +61,18 @@ class LeaderFinder:
         self._turn = 0
         self._redirects = 0
         # The server to try first: the target of a redirect, or the node that refused the session.
-        self._next: Optional[Server] = None
-        self._asking: Dict[Server, Handshake] = {}
+        self._next: Server | None = None
+        self._asking: dict[Server, Handshake] = {}
         # The last failure of each server since the last successful connection.
-        self._failures: Dict[Server, Tuple[str, str]] = {}
+        self._failures: dict[Server, tuple[str, str]] = {}
         self._running = False
         # The connected but unresponsive node. It is not tried again, even if other nodes redirect to it.
-        self._suspect: Optional[Server] = None
-        self._timer: Optional[asyncio.TimerHandle] = None
+        self._suspect: Server | None = None
+        self._timer: asyncio.TimerHandle | None = None
         # Until this time, an abandoned handshake of this client may still take over its session.
         self._rivals_until = 0.0
 
-    def start(self, suspect: Optional[Server] = None) -> None:
+    def start(self, suspect: Server | None = None) -> None:
         """Starts or continues the search. `suspect` is the server of an existing connection that may be
         dead.
         """
@@ -108,12 +114,12 @@ class LeaderFinder:
     def _asks_for_session(self) -> bool:
         return any(hello.session > 0 for hello in self._asking.values())
 
-    def reason(self) -> Optional[Tuple[str, str]]:
+    def reason(self) -> tuple[str, str] | None:
         """The reason why no leader was found. Errors from nodes come before connection failures."""
         failures = sorted(list(self._failures.items()), key=lambda failure: failure[1][0] == UNREACHABLE)
         if not failures:
             return None
-        texts = ["%s: %s" % (format_server(server), text) for server, (_, text) in failures]
+        texts = [f"{format_server(server)}: {text}" for server, (_, text) in failures]
         return failures[0][1][0], "; ".join(texts)
 
     def _stop_timer(self) -> None:
@@ -152,7 +158,7 @@ class LeaderFinder:
             self._cluster_info,
         )
 
-    def _choose(self) -> Optional[Server]:
+    def _choose(self) -> Server | None:
         """Returns the preferred server, or else the next one that has no handshake in progress."""
         named, self._next = self._next, None
         if named is not None and self._is_free(named):
@@ -205,7 +211,7 @@ class LeaderFinder:
     def _redirect(self, server: Server, leader: Server) -> None:
         self._redirects += 1
         if self._redirects % MAX_REDIRECTS == 0:
-            self.note(server, UNREACHABLE, "%d redirects in a row" % self._redirects)
+            self.note(server, UNREACHABLE, f"{self._redirects} redirects in a row")
             self._proceed()
         elif self._is_free(leader):
             self._next = leader

@@ -4,7 +4,8 @@ import _socket
 import _thread
 import asyncio
 import socket
-from typing import Any, Callable, Dict, List, Sequence, Tuple
+from collections.abc import Callable, Sequence
+from typing import Any
 
 from .messages import Server
 from .monkey_patching import release_hub
@@ -19,13 +20,13 @@ class _Lookups:
     def __init__(self) -> None:
         self.lock = _thread.allocate_lock()
         # The callbacks that wait for each lookup.
-        self.in_progress: Dict[Server, List[Found]] = {}
+        self.in_progress: dict[Server, list[Found]] = {}
 
 
-_lookups: Dict[Process, _Lookups] = {}
+_lookups: dict[Process, _Lookups] = {}
 
 
-async def look_up(server: Server) -> Sequence[Tuple[Any, ...]]:
+async def look_up(server: Server) -> Sequence[tuple[Any, ...]]:
     """Returns the addresses of a server, like `socket.getaddrinfo`. Raises OSError. Concurrent lookups of
     a name are merged and run on a daemon thread, because a lookup cannot be cancelled and Python waits
     at exit for those of the event loop's executor.
@@ -39,7 +40,7 @@ async def look_up(server: Server) -> Sequence[Tuple[Any, ...]]:
     process = current_process()
     lookups = _lookups.setdefault(process, _Lookups())
     loop = asyncio.get_running_loop()
-    answer: "asyncio.Future[Any]" = loop.create_future()
+    answer: asyncio.Future[Any] = loop.create_future()
 
     def settle(result: Any) -> None:
         if not answer.done():
@@ -59,7 +60,7 @@ async def look_up(server: Server) -> Sequence[Tuple[Any, ...]]:
                 # Unlike `threading.Thread.start`, this does not block.
                 _thread.start_new_thread(_look_up, (lookups, server))
             except RuntimeError as error:
-                raise OSError("cannot start a thread for the DNS lookup: %s" % error) from error
+                raise OSError(f"cannot start a thread for the DNS lookup: {error}") from error
         lookups.in_progress.setdefault(server, []).append(found)
     result = await answer
     if isinstance(result, OSError):
@@ -74,7 +75,7 @@ def _look_up(lookups: _Lookups, server: Server) -> None:
     except OSError as error:
         result = error
     except UnicodeError:
-        result = OSError("%r is not a valid host name" % server[0])
+        result = OSError(f"{server[0]!r} is not a valid host name")
     with lookups.lock:
         waiting = lookups.in_progress.pop(server)
     for found in waiting:

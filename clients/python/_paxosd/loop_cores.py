@@ -2,25 +2,24 @@
 
 import asyncio
 import threading
-from typing import Any, Callable, Dict, Optional, Set, TypeVar
+from collections.abc import Callable
+from typing import Any
 
 from .core import Core
 from .errors import Session
 from .process import current_process
 
-T = TypeVar("T")
-
 
 class LoopCores:
     """Connections and timers belong to one event loop, so each loop has its own core."""
 
-    def __init__(self, new_core: Callable[..., Core], session: Optional[Session]) -> None:
+    def __init__(self, new_core: Callable[..., Core], session: Session | None) -> None:
         self._new_core = new_core
         # The most recently used core.
         self.latest = new_core(session=session)
         self.is_ended = False
-        self._cores: Dict[asyncio.AbstractEventLoop, Core] = {}
-        self._awaited: Set["asyncio.Future[Any]"] = set()
+        self._cores: dict[asyncio.AbstractEventLoop, Core] = {}
+        self._awaited: set[asyncio.Future[Any]] = set()
         self._lock = threading.Lock()
         self._process = current_process()
         self._process.resources.add(self)
@@ -47,7 +46,7 @@ class LoopCores:
             old.abandon()
         return self._new_core(session=ended[0].session if ended else None)
 
-    async def wait(self, future: "asyncio.Future[T]") -> T:
+    async def wait[T](self, future: asyncio.Future[T]) -> T:
         """Awaits a future. In a forked child it is cancelled, because the response goes to the parent."""
         self._awaited.add(future)
         try:

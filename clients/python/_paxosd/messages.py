@@ -2,7 +2,8 @@
 
 import json
 import re
-from typing import Any, Dict, List, NamedTuple, Optional, Sequence, Tuple, Union
+from collections.abc import Sequence
+from typing import Any, NamedTuple
 
 from .errors import ProtocolError
 
@@ -18,7 +19,7 @@ MAX_VALUE_COST = 1_048_576
 LARGE_LENGTH = 65_034
 MAX_SAFE_INTEGER = 2**53 - 1
 
-Server = Tuple[str, int]
+Server = tuple[str, int]
 
 
 def without_secrets(text: str) -> str:
@@ -36,10 +37,10 @@ def to_json(value: Any) -> str:
     lone surrogates.
     """
     text = well_formed(json.dumps(value, ensure_ascii=False, separators=(",", ":")))
-    return re.sub("[\ud800-\udfff]", lambda match: "\\u%04x" % ord(match.group()), text)
+    return re.sub("[\ud800-\udfff]", lambda match: f"\\u{ord(match.group()):04x}", text)
 
 
-def encode_line(message: Dict[str, Any]) -> bytes:
+def encode_line(message: dict[str, Any]) -> bytes:
     """Encodes a message as one line of JSON, including the newline and omitting zero values."""
     return (to_json(_without_zero(message)) + "\n").encode("utf-8")
 
@@ -112,7 +113,7 @@ def is_pong(message: Received) -> bool:
     return message.no == 0 and message.noset and message.entry == _BEYOND_ALL_ENTRIES
 
 
-def decode_line(line: bytes) -> List[Received]:
+def decode_line(line: bytes) -> list[Received]:
     """Decodes a line, which may contain several messages. Raises ProtocolError."""
     try:
         text = line.decode("utf-8").strip(" \t\r\n")
@@ -123,7 +124,7 @@ def decode_line(line: bytes) -> List[Received]:
             text = text[end:].lstrip(" \t\r\n")
         return messages
     except (ValueError, RecursionError) as error:
-        raise ProtocolError("not JSON: %r" % line[:80]) from error
+        raise ProtocolError(f"not JSON: {line[:80]!r}") from error
 
 
 def _flatten(parsed: Any) -> Received:
@@ -158,27 +159,27 @@ def _flatten(parsed: Any) -> Received:
     )
 
 
-def _integer(fields: Dict[str, Any], name: str) -> int:
+def _integer(fields: dict[str, Any], name: str) -> int:
     value = fields.get(name, 0)
     if isinstance(value, int) and not isinstance(value, bool) and 0 <= value <= MAX_SAFE_INTEGER:
         return value
-    raise ProtocolError("%s must be an integer from 0 to 2^53 - 1" % name)
+    raise ProtocolError(f"{name} must be an integer from 0 to 2^53 - 1")
 
 
-def _text(fields: Dict[str, Any], name: str) -> str:
+def _text(fields: dict[str, Any], name: str) -> str:
     value = fields.get(name, "")
     if isinstance(value, str):
         return value
-    raise ProtocolError("%s must be a string" % name)
+    raise ProtocolError(f"{name} must be a string")
 
 
-def parse_error_text(error: str) -> Tuple[str, str]:
+def parse_error_text(error: str) -> tuple[str, str]:
     """Splits the `error` field of an Error message, which has the form `code: text`."""
     code, _, text = error.partition(":")
     return code.strip(), text.strip()
 
 
-def parse_servers(servers: Union[str, Sequence[str]]) -> List[Server]:
+def parse_servers(servers: str | Sequence[str]) -> list[Server]:
     """Parses HOST:PORT or PORT items, as a list or comma-separated. Raises a ValueError that identifies
     the invalid item.
     """
@@ -189,7 +190,7 @@ def parse_servers(servers: Union[str, Sequence[str]]) -> List[Server]:
     return [parse_server(name) for name in named]
 
 
-def servers_in(members: str) -> List[Server]:
+def servers_in(members: str) -> list[Server]:
     """Parses a member list from a node, skipping invalid items."""
     return [server for server in map(_read_server, members.split(",")) if server]
 
@@ -197,11 +198,12 @@ def servers_in(members: str) -> List[Server]:
 def parse_server(name: str) -> Server:
     server = _read_server(name)
     if server is None:
-        raise ValueError('"%s" is not a server address: use HOST:PORT or PORT, with a port from 1 to 65535' % without_secrets(name))
+        how = "use HOST:PORT or PORT, with a port from 1 to 65535"
+        raise ValueError(f'"{without_secrets(name)}" is not a server address: {how}')
     return server
 
 
-def _read_server(name: str) -> Optional[Server]:
+def _read_server(name: str) -> Server | None:
     host, colon, port = name.rpartition(":")
     if not colon:
         host = "127.0.0.1"

@@ -2,12 +2,13 @@
 
 import os
 import sys
-from typing import Any, NoReturn, Optional, Sequence
+from collections.abc import Sequence
+from typing import Any, NoReturn
 
 from . import VERSION
 
 
-def write(stream: Any, text: str) -> Optional[OSError]:
+def write(stream: Any, text: str) -> OSError | None:
     """Writes text as UTF-8 and flushes it. Returns the error, or None."""
     if stream is None:  # closed before the program started
         return None

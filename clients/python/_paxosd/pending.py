@@ -3,7 +3,7 @@
 import asyncio
 import math
 import random
-from typing import Any, Dict, Optional, Tuple
+from typing import Any
 
 from .errors import Answer, Asked, Session, request_error
 from .futures import Waiter
@@ -24,14 +24,14 @@ def backoff_ms(attempts: int) -> float:
 class Pending:
     """The state of a request from submission to response."""
 
-    def __init__(self, value: str, entry: Optional[int], read: bool = False) -> None:
+    def __init__(self, value: str, entry: int | None, read: bool = False) -> None:
         self.value = value
         self.entry = entry
         # A read changes nothing, so its outcome is never unknown and it can be retried in any session.
         self.read = read
         # The waiting callers and their timers. There are several if the outcome was requested while the
         # request was pending.
-        self.futures: Dict[Waiter, Optional[asyncio.TimerHandle]] = {}
+        self.futures: dict[Waiter, asyncio.TimerHandle | None] = {}
         # The position in submission order.
         self.order = 0
         # The timeout and the deadline of the caller that submitted the request.
@@ -45,8 +45,8 @@ class Pending:
         self.in_flight = False
         # An earlier attempt may have been executed, so the rejection of a later attempt is not definite.
         self.doubt = False
-        self.refusal: Optional[Tuple[str, str]] = None
-        self.retry_timer: Optional[asyncio.TimerHandle] = None
+        self.refusal: tuple[str, str] | None = None
+        self.retry_timer: asyncio.TimerHandle | None = None
         self.retries = 0
 
     @property

@@ -8,7 +8,8 @@ database queries. This loop is therefore recorded as running only between two wa
 import asyncio
 import selectors
 import sys
-from typing import Any, Callable, List, Mapping, Optional, Tuple
+from collections.abc import Callable, Mapping
+from typing import Any
 
 from .process import current_process
 
@@ -21,7 +22,7 @@ class _ThreadState:
     """The state of asyncio in this native thread that is currently not installed."""
 
     def __init__(self) -> None:
-        self._loop: Optional[asyncio.AbstractEventLoop] = None
+        self._loop: asyncio.AbstractEventLoop | None = None
         self._hooks = sys.get_asyncgen_hooks()
 
     def swap(self) -> None:
@@ -40,7 +41,7 @@ class _Selector(selectors.BaseSelector):
         self._before = before
         self._after = after
 
-    def select(self, timeout: Optional[float] = None) -> List[Tuple[selectors.SelectorKey, int]]:
+    def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
         self._before()
         try:
             return self._inner.select(timeout)

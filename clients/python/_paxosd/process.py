@@ -7,7 +7,8 @@ fork without running Python's hooks, so every use of such state first calls `cur
 
 import os
 import weakref
-from typing import Any, Callable, Dict, Generic, List, NoReturn, Protocol, TypeVar
+from collections.abc import Callable
+from typing import Any, NoReturn, Protocol
 
 
 class Resource(Protocol):
@@ -21,14 +22,14 @@ class Process:
     """The identity of a process, and the resources that it has created."""
 
     def __init__(self) -> None:
-        self.resources: "weakref.WeakSet[Resource]" = weakref.WeakSet()
+        self.resources: weakref.WeakSet[Resource] = weakref.WeakSet()
 
 
 # By pid. Any entry but that of this process was inherited. A lock could be inherited while it is held, so
 # this module relies on the atomic operations of dict instead.
-_processes: Dict[int, Process] = {}
+_processes: dict[int, Process] = {}
 # Inherited resources stay referenced, because their finalizers could close descriptors that are in use.
-_inherited: List[Resource] = []
+_inherited: list[Resource] = []
 
 
 def current_process() -> Process:
@@ -41,7 +42,7 @@ def current_process() -> Process:
     return process
 
 
-def _disown(pids: List[int]) -> None:
+def _disown(pids: list[int]) -> None:
     parents = [_processes.pop(pid, None) for pid in pids]
     resources = [resource for parent in parents if parent is not None for resource in parent.resources]
     _inherited.extend(resources)
@@ -65,10 +66,7 @@ class State(Protocol):
         """Starts to close the connections, without waiting. It may run in a finalizer on any thread."""
 
 
-S = TypeVar("S", bound=State)
-
-
-class ProcessLocal(Generic[S]):
+class ProcessLocal[S: State]:
     """The state of a client in each process, shared by the shallow copies of the client. The state is
     released when this object is no longer referenced.
     """
@@ -78,7 +76,7 @@ class ProcessLocal(Generic[S]):
         self.is_closed = False
         self._create = create
         # The successor of each state, keyed by the process that has replaced it.
-        self._successors: Dict[Any, S] = {}
+        self._successors: dict[Any, S] = {}
         self._current = (current_process(), first)
         self._release_with_self(first)
 

@@ -3,9 +3,9 @@
 import math
 import os
 import re
-from typing import Any, Dict, List, NamedTuple, Optional
+from typing import Any, NamedTuple
 
-from .messages import MAX_SAFE_INTEGER, Received, encode_line
+from .messages import MAX_SAFE_INTEGER, MAX_VALUE_COST, Received, encode_line, value_cost
 
 
 def _line_limit() -> int:
@@ -16,7 +16,12 @@ def _line_limit() -> int:
 
 # A node rejects a response with more alarms and calls, or with a longer line.
 MAX_ACTIONS = 256
-MAX_ACTION_BYTES = _line_limit()
+# The rest of the line is for the other fields, and for an error in place of the value.
+MAX_ACTION_BYTES = _line_limit() - 512
+_ACTION_LIMIT = (
+    f"one response can have at most {MAX_ACTIONS} alarms and calls, "
+    f"of {MAX_ACTION_BYTES} bytes together with its value"
+)
 
 
 class ActionLimitError(ValueError):
@@ -29,36 +34,41 @@ class PendingActions:
     """The alarms and calls that an application requested while handling one value."""
 
     def __init__(self) -> None:
-        self.later: List[Dict[str, Any]] = []
-        self.call: List[Dict[str, Any]] = []
+        self.later: list[dict[str, Any]] = []
+        self.call: list[dict[str, Any]] = []
         self._bytes = 0
 
-    def add(self, actions: List[Dict[str, Any]], at_ms: Optional[float], time: str, **texts: str) -> None:
+    def add(self, actions: list[dict[str, Any]], at_ms: float | None, time: str, **texts: str) -> None:
         for name, text in texts.items():
             if not isinstance(text, str):
-                raise TypeError("%s must be a str, not %s" % (name, type(text).__name__))
+                raise TypeError(f"{name} must be a str, not {type(text).__name__}")
+        if 12 * len(texts["value"]) > MAX_VALUE_COST and value_cost(texts["value"]) > MAX_VALUE_COST:
+            raise ActionLimitError(f"the value of an alarm or call can have a size of at most {MAX_VALUE_COST}")
         action = {**texts, time: _whole(at_ms, time)}
         size = len(encode_line(action))
         if len(self.later) + len(self.call) == MAX_ACTIONS or self._bytes + size > MAX_ACTION_BYTES:
-            raise ActionLimitError(
-                "one response can have at most %d alarms and calls, of %d bytes in total" % (MAX_ACTIONS, MAX_ACTION_BYTES)
-            )
+            raise ActionLimitError(_ACTION_LIMIT)
         self._bytes += size
         actions.append(action)
 
-    def fields(self) -> Dict[str, Any]:
+    def fit(self, value: str) -> str:
+        """Returns the response's value, or an error if it would make the node reject the alarms and calls."""
+        is_too_long = self._bytes > 0 and self._bytes + len(encode_line({"value": value})) > MAX_ACTION_BYTES
+        return f"error: {_ACTION_LIMIT}" if is_too_long else value
+
+    def fields(self) -> dict[str, Any]:
         """Returns the fields for the response message."""
         return {name: actions for name, actions in (("later", self.later), ("call", self.call)) if actions}
 
 
-def _whole(at_ms: Optional[float], name: str) -> int:
+def _whole(at_ms: float | None, name: str) -> int:
     """Converts a time for the wire. Fractions are rounded up, so that nothing fires early. The result is
     at least 1, because 0 means no time, and at most the largest integer that a message can carry.
     """
     if at_ms is None:
         return 0
     if at_ms != at_ms:
-        raise ValueError("%s must be a time in milliseconds since 1970, not nan" % name)
+        raise ValueError(f"{name} must be a time in milliseconds since 1970, not nan")
     return math.ceil(min(max(1, at_ms), MAX_SAFE_INTEGER))
 
 
@@ -84,9 +94,9 @@ class AppRequest(_Place):
     called: str = ""
     outcome: str = ""
     answer: str = ""
-    _actions: Optional[PendingActions] = None
+    _actions: PendingActions | None = None
 
-    def later(self, value: str, at_ms: Optional[float] = None) -> None:
+    def later(self, value: str, at_ms: float | None = None) -> None:
         """Schedules an alarm that passes `value` to the `later` handler at `at_ms`, or immediately if that
         is in the past. An existing alarm with the same value is rescheduled, or cancelled if `at_ms` is
         omitted.
@@ -94,7 +104,7 @@ class AppRequest(_Place):
         actions = self._open()
         actions.add(actions.later, at_ms, "at_ms", value=value)
 
-    def call(self, name: str, value: str, until_ms: Optional[float] = None) -> None:
+    def call(self, name: str, value: str, until_ms: float | None = None) -> None:
         """Makes the leader perform the call configured by `--call NAME=…` with `value`. The `later`
         handler receives the result. After `until_ms`, the outcome is "unknown".
         """
@@ -110,7 +120,7 @@ class AppRequest(_Place):
         return self._actions
 
 
-def request_of(message: Received, actions: Optional[PendingActions]) -> AppRequest:
+def request_of(message: Received, actions: PendingActions | None) -> AppRequest:
     request = AppRequest(message.id, message.no, message.entry)
     if message.time_ms:
         request.time_ms = message.time_ms

@@ -1,7 +1,6 @@
 """Limits the load of a client that is given too many requests (clients/README.md, "Overload")."""
 
 import time
-from typing import Optional
 
 # The work in flight on a connection. It exceeds the second of work that the leader proposes at once.
 MAX_WORK_MS = 2000
@@ -24,7 +23,7 @@ class Throttle:
         # The moving average of the time between responses while requests are in flight.
         self._interval_ms = 0.0
         # The start of the current interval. None while no request is in flight.
-        self._since_ms: Optional[float] = None
+        self._since_ms: float | None = None
         # Requests that timed out in flight, and that the node may still have queued.
         self._abandoned = 0
         # The last timeout that was missed because of overload, or 0 if the queue has been empty since.

@@ -2,7 +2,8 @@
 
 import asyncio
 from collections import deque
-from typing import Callable, Deque, Dict, List, NamedTuple, Optional, Tuple
+from collections.abc import Callable
+from typing import NamedTuple
 
 from .connection import ClusterInfo, Connection
 from .credentials import Credentials, advise
@@ -25,8 +26,6 @@ from .pending import backoff_ms
 
 # A node is pinged after this much idle time.
 QUIET_MS = 15_000
-# Polling interval for a node of an older release, which responds only once.
-POLL_MS = 1000
 # Errors that every node would return. The last means that the client has seen an entry that this log lacks:
 # the cluster was replaced or restored from an older backup.
 FINAL = {"malformed", "line-too-long", "value-too-large", "answer-too-large", "not-known-chosen"}
@@ -35,14 +34,11 @@ NO_READS = "not-connected"
 NOT_ALLOWED = "not-allowed"
 
 
-class News(NamedTuple):
+class WatchEvent(NamedTuple):
     """One result of a watch. It reflects all log entries below `entry`."""
 
     value: str
     entry: int
-
-
-WatchEvent = News
 
 
 class WatchStream:
@@ -55,9 +51,9 @@ class WatchStream:
         value: str,
         timeout_ms: float,
         entry: int,
-        servers: List[Server],
+        servers: list[Server],
         limits: Limits,
-        credentials: Optional[Credentials],
+        credentials: Credentials | None,
         cluster_info: ClusterInfo,
         wake: Callable[[], None],
     ) -> None:
@@ -70,25 +66,23 @@ class WatchStream:
         # Called when a result is available or the watch has ended.
         self.wake = wake
         self.closed = False
-        self.error: Optional[DefiniteError] = None
-        self._last: Optional[str] = None
+        self.error: DefiniteError | None = None
+        self._last: str | None = None
         # A deque, because `take` runs in another thread and must remove the result atomically.
-        self._newest: Deque[News] = deque(maxlen=1)
-        self._connection: Optional[Connection] = None
-        self._opening: Optional["asyncio.Task[None]"] = None
-        self._timer: Optional[asyncio.TimerHandle] = None
-        # Whether a poll of a node of an older release is scheduled.
-        self._poll_due = False
+        self._newest: deque[WatchEvent] = deque(maxlen=1)
+        self._connection: Connection | None = None
+        self._opening: asyncio.Task[None] | None = None
+        self._timer: asyncio.TimerHandle | None = None
         self._turn = 0
         self._attempts = 0
         # The target of the last redirect.
-        self._named: Optional[Server] = None
+        self._named: Server | None = None
         # The failure of each server since the last result.
-        self._failures: Dict[Server, Tuple[str, str]] = {}
+        self._failures: dict[Server, tuple[str, str]] = {}
         self._deadline = call_later(timeout_ms, lambda: self._expire(timeout_ms))
         self._connect()
 
-    def take(self) -> Optional[News]:
+    def take(self) -> WatchEvent | None:
         """Returns the latest undelivered result, if any. Thread-safe."""
         try:
             return self._newest.pop()
@@ -119,10 +113,9 @@ class WatchStream:
             self._connection.drop()
         self._connection = self._opening = None
 
-    def _set_timer(self, delay_ms: Optional[float], callback: Callable[[], None]) -> None:
+    def _set_timer(self, delay_ms: float | None, callback: Callable[[], None]) -> None:
         if self._timer is not None:
             self._timer.cancel()
-        self._poll_due = False
         self._timer = None if delay_ms is None else call_later(delay_ms, callback)
 
     def _fail(self, code: str, text: str) -> None:
@@ -131,11 +124,11 @@ class WatchStream:
 
     def _expire(self, timeout_ms: float) -> None:
         code, text = self._reason()
-        self._fail(code, "%s (timed out after %d ms)" % (text, timeout_ms))
+        self._fail(code, f"{text} (timed out after {timeout_ms} ms)")
 
-    def _reason(self) -> Tuple[str, str]:
+    def _reason(self) -> tuple[str, str]:
         codes = [code for code, _ in self._failures.values() if code != UNREACHABLE]
-        texts = ["%s: %s" % (format_server(server), text) for server, (_, text) in self._failures.items()]
+        texts = [f"{format_server(server)}: {text}" for server, (_, text) in self._failures.items()]
         return codes[0] if codes else UNREACHABLE, "; ".join(texts) or "no server responded"
 
     def _connect(self) -> None:
@@ -161,7 +154,7 @@ class WatchStream:
     def _expect_message(self) -> None:
         """Starts the timeout for the node's next message."""
         silence_ms = self.limits.greeting_ms
-        self._set_timer(silence_ms, lambda: self._leave(UNREACHABLE, "no response for %d ms" % silence_ms))
+        self._set_timer(silence_ms, lambda: self._leave(UNREACHABLE, f"no response for {silence_ms} ms"))
 
     def _rest(self) -> None:
         """Schedules a ping for when the connection has been idle."""
@@ -173,21 +166,16 @@ class WatchStream:
 
         self._set_timer(QUIET_MS, question)
 
-    def _poll(self) -> None:
-        self._ask()
-        self._rest()
-
     def _take(self, message: Received) -> None:
-        if is_pong(message):
-            return None if self._poll_due else self._rest()
         self._rest()
-        if message.type == CLIENT_RESPONSE and message.read:
+        if is_pong(message):
+            return
+        if message.type == CLIENT_RESPONSE and message.read and not message.watch:
+            self._refused("malformed", "the node does not support watches; upgrade it")
+        elif message.type == CLIENT_RESPONSE and message.read:
             self._attempts = 0
             self._failures.clear()
-            self._deliver(News(message.value, message.entry))
-            if not message.watch:
-                self._set_timer(POLL_MS, self._poll)
-                self._poll_due = True
+            self._deliver(WatchEvent(message.value, message.entry))
         elif message.type == CLIENT_REDIRECT:
             target = read_redirect(message)
             self._named = target.leader if target.kind == "redirected" else None
@@ -196,7 +184,7 @@ class WatchStream:
             code, text = parse_error_text(message.error)
             self._refused(code, advise(code, text, self.credentials))
 
-    def _deliver(self, news: News) -> None:
+    def _deliver(self, news: WatchEvent) -> None:
         if news.entry < self.entry or news.value == self._last:
             return
         if self._deadline is not None:

@@ -27,7 +27,6 @@ from _paxosd.errors import (
     ExecutedError as ExecutedError,
     ProtocolError as ProtocolError,
     RequestError as RequestError,
-    RequestInfo as RequestInfo,
     Session as Session,
     UnknownOutcomeError as UnknownOutcomeError,
     certainty_of as certainty_of,
@@ -73,6 +72,5 @@ from _paxosd.requests import (
     AppRequest as AppRequest,
 )
 from _paxosd.watch import (
-    News as News,
     WatchEvent as WatchEvent,
 )

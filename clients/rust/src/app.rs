@@ -6,12 +6,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use std::{env, fmt, io, process, thread};
 
+use sha2::{Digest, Sha256};
+
 use crate::credentials::ClientFile;
 use crate::database::{Database, Transaction};
 use crate::error::reason_of;
 use crate::event_loop::next_line;
 use crate::message::{Line, Received, kind};
-use crate::request::{ACTION_LIMIT, AppRequest, TimedRequest};
+use crate::request::{ACTION_LIMIT, AppRequest, TimedRequest, VALUE_LIMIT};
 use crate::server::Server;
 use crate::transport;
 use crate::{Credentials, FatalError};
@@ -43,6 +45,8 @@ type Later<S> = Box<dyn FnMut(&mut S, &str, &TimedRequest)>;
 type Writer = Box<dyn FnOnce() -> io::Result<()> + Send>;
 type Saver<S> = Box<dyn FnMut(&S, &Path) -> io::Result<Option<Writer>>>;
 type Loader<S> = Box<dyn FnMut(&mut S, &Path) -> io::Result<()>>;
+/// Returns the hash of a snapshot's digest, in hex.
+type Digester = Arc<dyn Fn(&Path) -> io::Result<String> + Send + Sync>;
 
 /// A replicated application: its state and its handlers.
 pub struct App<S> {
@@ -50,6 +54,7 @@ pub struct App<S> {
     handle: Handler<S>,
     read: Option<Reader<S>>,
     keep: Option<(Saver<S>, Loader<S>)>,
+    digest: Option<Digester>,
     later: Option<Later<S>>,
     transaction: Option<Transaction<S>>,
     first: u64,
@@ -87,6 +92,7 @@ impl<S> App<S> {
             handle,
             read: None,
             keep: None,
+            digest: None,
             later,
             transaction: None,
             first: 0,
@@ -133,6 +139,15 @@ impl<S> App<S> {
     ) -> Self {
         let save: Saver<S> = Box::new(move |state, path| Ok(Some(Box::new(capture(state, path)?))));
         Self { keep: Some((save, Box::new(load))), ..self }
+    }
+
+    /// Given a completed snapshot file, `digest` returns text or bytes that are equal for equal states. The nodes
+    /// compare its hash instead of the file. After a background save, it runs on that thread.
+    #[must_use]
+    pub fn digest<D: AsRef<[u8]>>(self, digest: impl Fn(&Path) -> io::Result<D> + Send + Sync + 'static) -> Self {
+        let hash =
+            move |path: &Path| Ok(Sha256::digest(digest(path)?).iter().map(|byte| format!("{byte:02x}")).collect());
+        Self { digest: Some(Arc::new(hash)), ..self }
     }
 
     /// Declares that the state is a [`Database`], from which the application resumes after a restart. Requires
@@ -186,8 +201,8 @@ impl<S> App<S> {
 
     /// Handles a write or a read.
     fn respond(&mut self, message: &Received, answers: &Responses<impl Write>) -> Result<(), FatalError> {
-        if let Some(transaction) = self.transaction.as_mut().filter(|_| !message.read) {
-            transaction.open(&mut self.state, message.entry)?;
+        if let Some(transaction) = &mut self.transaction {
+            transaction.open(&mut self.state, message.entry, message.read)?;
         }
         let request = TimedRequest::new(message);
         let answered = self.apply(message, &request)?;
@@ -200,7 +215,7 @@ impl<S> App<S> {
         let fill = |line: Line| line.number("id", message.id).number("no", message.no);
         let answer = response_to(message).request(fill);
         let answer = match answered {
-            Ok(value) => request.add_to(answer.text("value", &value)),
+            Ok(value) => request.add_to(answer, &value),
             Err(refusal) => answer.text("value", &refusal.to_string()),
         };
         answers.add(&answer.end());
@@ -221,9 +236,10 @@ impl<S> App<S> {
             (Some(read), _) if message.read => read(state, value, request),
             _ => (self.handle)(state, value, request),
         }));
-        if answer.as_ref().is_err_and(|reason| reason.downcast_ref::<&str>() == Some(&ACTION_LIMIT.as_str())) {
-            eprintln!("the handler stopped at entry {}: {}", message.entry, *ACTION_LIMIT);
-            return Ok(Ok(format!("error: {}", *ACTION_LIMIT)));
+        let reason = answer.as_ref().err().and_then(|reason| reason.downcast_ref::<&str>());
+        if let Some(limit) = reason.filter(|&&text| text == *ACTION_LIMIT || text == *VALUE_LIMIT) {
+            eprintln!("the handler stopped at entry {}: {limit}", message.entry);
+            return Ok(Ok(format!("error: {limit}")));
         }
         if answer.is_err() && message.read {
             // A read changes no state, so the process can continue. The panic hook has printed the details.
@@ -242,12 +258,15 @@ impl<S> App<S> {
         });
         let entry = message.entry;
         let answer = response_to(message).text("save", &message.save).text("load", &message.load);
+        let digest = self.digest.clone().filter(|_| !message.save.is_empty());
+        let path = message.save.clone();
         let report = move |result: io::Result<()>| {
+            let hash = digest.filter(|_| result.is_ok()).map_or(String::new(), |digest| hash_of(&digest, &path));
             let why = result.err().map_or(String::new(), |error| error.to_string());
             if !why.is_empty() {
                 eprintln!("cannot save or load the snapshot at entry {entry}: {why}");
             }
-            answer.text("value", &why).end()
+            answer.text("value", &why).text("digest", &hash).end()
         };
         let Ok(Some(write)) = outcome else { return answers.add(&report(outcome.map(|_| ()))) };
         let answers = Responses(Arc::clone(&answers.0));
@@ -256,6 +275,14 @@ impl<S> App<S> {
             let _ = answers.flush();
         });
     }
+}
+
+/// The result is empty after a failure, which does not fail the save.
+fn hash_of(digest: &Digester, path: &str) -> String {
+    recovering(|| digest(Path::new(path))).unwrap_or_else(|error| {
+        eprintln!("cannot compute the digest of {path}: {error}");
+        String::new()
+    })
 }
 
 fn response_to(message: &Received) -> Line {

@@ -7,7 +7,7 @@ use crate::core::{Core, Setup};
 use crate::credentials::ClientFile;
 use crate::event::{Command, Event, View};
 use crate::event_loop::Limits;
-use crate::inbox::{Inbox, News, WatchRequest};
+use crate::inbox::{Inbox, WatchEvent, WatchRequest};
 use crate::message::{MAX_VALUE_COST, value_cost};
 use crate::process::{Owner, forked};
 use crate::server::Server;
@@ -263,7 +263,7 @@ pub struct Watch {
 }
 
 impl Iterator for Watch {
-    type Item = Result<News, Error>;
+    type Item = Result<WatchEvent, Error>;
 
     fn next(&mut self) -> Option<Self::Item> {
         if self.client.thread.owner.is_current() {

@@ -156,11 +156,8 @@ fn check(path: &Path, found: &Metadata) -> Result<(), String> {
 
 /// Decodes UTF-8, removes a byte-order mark and trailing whitespace, and converts line endings to LF.
 fn decode(path: &Path, bytes: &[u8]) -> Result<String, String> {
-    // UTF-16 starts with a byte-order mark or with an ASCII character, of which one byte is zero.
-    if matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, 1..=0xff, ..] | [1..=0xff, 0, ..]) {
-        return Err(format!("{} is encoded as UTF-16; save it as UTF-8", path.display()));
-    }
-    let text = String::from_utf8_lossy(bytes).replace("\r\n", "\n");
+    let text = str::from_utf8(bytes).map_err(|_| format!("{} is not UTF-8 text; save it as UTF-8", path.display()))?;
+    let text = text.replace("\r\n", "\n");
     let lines: Vec<&str> = text.trim_start_matches('\u{feff}').split(['\r', '\n']).map(str::trim_end).collect();
     Ok(lines.join("\n"))
 }

@@ -13,7 +13,7 @@ pub trait Database {
     fn token(&mut self) -> io::Result<String>;
 
     /// Replaces the stored token in the transaction, and begins one if none is open. It is called before every
-    /// change.
+    /// change, and before the first read after one.
     fn store(&mut self, token: &str) -> io::Result<()>;
 
     /// Commits the transaction.
@@ -30,11 +30,12 @@ pub(crate) struct Transaction<S> {
     commit: fn(&mut S) -> io::Result<()>,
     /// `None` until the node has requested a commit.
     stored: Option<String>,
+    follows_write: bool,
 }
 
 impl<S: Database> Transaction<S> {
     pub(crate) fn new() -> Self {
-        Self { token: S::token, store: S::store, commit: S::commit, stored: None }
+        Self { token: S::token, store: S::store, commit: S::commit, stored: None, follows_write: false }
     }
 }
 
@@ -50,6 +51,7 @@ impl<S> Transaction<S> {
             self.check(state, entry)?;
         }
         self.store(state, token.to_owned())?;
+        self.follows_write = false;
         (self.commit)(state)
             .map_err(|error| FatalError(format!("cannot commit the database at entry {entry}: {error}")))
     }
@@ -63,9 +65,17 @@ impl<S> Transaction<S> {
         Err(FatalError(format!("{why}; upgrade it, and start this program with --app")))
     }
 
-    /// Call before a write. If its handler commits, the node does not recognize this token.
-    pub(crate) fn open(&mut self, state: &mut S, entry: u64) -> Result<(), FatalError> {
-        self.store(state, format!("open {entry}"))
+    /// Call before each handler.
+    pub(crate) fn open(&mut self, state: &mut S, entry: u64, is_read: bool) -> Result<(), FatalError> {
+        if !is_read {
+            // If the handler commits, the node does not recognize this token.
+            self.store(state, format!("open {entry}"))?;
+        } else if self.follows_write {
+            // The write may have committed its token and then changed more, so a rollback would not lose that token.
+            self.store(state, format!("read {entry}"))?;
+        }
+        self.follows_write = !is_read;
+        Ok(())
     }
 
     /// Call after each handler.

@@ -34,9 +34,6 @@ pub struct Asked {
     pub entry: Option<u64>,
 }
 
-/// An alias of [`Asked`].
-pub type RequestInfo = Asked;
-
 /// A failed request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error {

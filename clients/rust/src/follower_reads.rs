@@ -166,10 +166,10 @@ impl FollowerReads {
     }
 
     fn pause(&mut self, event_loop: &mut EventLoop) -> Vec<PendingRead> {
-        if let Some((_, server)) = &self.connection {
-            if let (false, Some(until)) = (self.sent.is_empty(), Instant::now().checked_add(FAILED_PAUSE)) {
-                self.paused.insert(server.clone(), until);
-            }
+        if let Some((_, server)) = &self.connection
+            && let (false, Some(until)) = (self.sent.is_empty(), Instant::now().checked_add(FAILED_PAUSE))
+        {
+            self.paused.insert(server.clone(), until);
         }
         self.leave(event_loop)
     }

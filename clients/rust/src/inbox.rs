@@ -7,15 +7,12 @@ use crate::Error;
 
 /// One result of a watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct News {
+pub struct WatchEvent {
     /// The application's response.
     pub value: String,
     /// The result reflects all log entries below this one.
     pub entry: u64,
 }
-
-/// An alias of [`News`].
-pub type WatchEvent = News;
 
 /// The parameters of a new watch.
 pub(crate) struct WatchRequest {
@@ -35,7 +32,7 @@ pub(crate) struct Inbox {
 
 #[derive(Default)]
 struct Place {
-    newest: Option<Result<News, Error>>,
+    newest: Option<Result<WatchEvent, Error>>,
     is_over: bool,
 }
 
@@ -45,7 +42,7 @@ impl Inbox {
     }
 
     /// Blocks until there is a result, or the watch has ended.
-    pub fn take(&self) -> Option<Result<News, Error>> {
+    pub fn take(&self) -> Option<Result<WatchEvent, Error>> {
         let mut place = self.place();
         loop {
             if let Some(news) = place.newest.take() {
@@ -58,7 +55,7 @@ impl Inbox {
         }
     }
 
-    pub fn put(&self, news: Result<News, Error>) {
+    pub fn put(&self, news: Result<WatchEvent, Error>) {
         let mut place = self.place();
         place.is_over |= news.is_err();
         place.newest = Some(news);

@@ -3,9 +3,6 @@
 //! JSON can encode a lone surrogate, such as `\ud83d`, and the protocol allows one in a value, but a `String`
 //! cannot hold it. This module represents text as UTF-16 units.
 
-/// Maximum nesting depth of an unknown field.
-const MAX_DEPTH: usize = 100;
-
 /// Parses a JSON string at the start of `text`. Returns the decoded string and the remaining input.
 pub fn scan(text: &[u16]) -> Option<(Vec<u16>, &[u16])> {
     let mut said = Vec::new();
@@ -55,11 +52,7 @@ pub fn units(literal: &str) -> Option<Vec<u16>> {
 /// Encodes a string exactly like `JSON.stringify`, escaping only quotes, backslashes, control characters and
 /// lone surrogates.
 pub fn quote(text: &str) -> String {
-    let mut quoted = String::with_capacity(text.len() + 2);
-    quoted.push('"');
-    text.chars().for_each(|character| escape(character, &mut quoted));
-    quoted.push('"');
-    quoted
+    serde_json::to_string(text).expect("every string can be encoded")
 }
 
 /// Like [`quote`], for text that may contain lone surrogates.
@@ -90,123 +83,9 @@ fn escape(character: char, quoted: &mut String) {
     }
 }
 
-/// A JSON tokenizer. It does not decode strings.
-pub(crate) struct Reader<'a> {
-    rest: &'a str,
-}
-
-/// A JSON token.
-pub(crate) enum Piece<'a> {
-    /// A string literal, including its quotes.
-    Text(&'a str),
-    /// An unparsed number.
-    Number(&'a str),
-    Truth(bool),
-    Null,
-    /// The opening bracket has been consumed.
-    Object,
-    Array,
-}
-
-impl<'a> Reader<'a> {
-    pub fn new(text: &'a str) -> Self {
-        Self { rest: text }
-    }
-
-    /// Whether only whitespace remains.
-    pub fn is_at_end(&mut self) -> bool {
-        self.rest = self.rest.trim_start_matches([' ', '\t', '\r', '\n']);
-        self.rest.is_empty()
-    }
-
-    /// Consumes the character if it is next.
-    fn take(&mut self, sign: char) -> bool {
-        let found = !self.is_at_end() && self.rest.starts_with(sign);
-        if found {
-            self.rest = &self.rest[sign.len_utf8()..];
-        }
-        found
-    }
-
-    pub fn piece(&mut self) -> Option<Piece<'a>> {
-        if self.take('{') {
-            return Some(Piece::Object);
-        }
-        if self.take('[') {
-            return Some(Piece::Array);
-        }
-        if self.rest.starts_with('"') {
-            return self.text().map(Piece::Text);
-        }
-        let end = self.rest.find(|c: char| !c.is_ascii_alphanumeric() && !"+-.".contains(c));
-        let (word, rest) = self.rest.split_at(end.unwrap_or(self.rest.len()));
-        self.rest = rest;
-        match word {
-            "true" => Some(Piece::Truth(true)),
-            "false" => Some(Piece::Truth(false)),
-            "null" => Some(Piece::Null),
-            _ => word.parse::<f64>().ok().filter(|number| number.is_finite()).map(|_| Piece::Number(word)),
-        }
-    }
-
-    fn text(&mut self) -> Option<&'a str> {
-        let bytes = self.rest.as_bytes();
-        let mut end = 1;
-        while *bytes.get(end)? != b'"' {
-            end += if bytes[end] == b'\\' { 2 } else { 1 };
-        }
-        let (literal, rest) = self.rest.split_at(end + 1);
-        self.rest = rest;
-        Some(literal)
-    }
-
-    /// Returns the next member name of an object, or `Some(None)` at its end.
-    pub fn member(&mut self, is_first: bool) -> Option<Option<String>> {
-        if self.take('}') {
-            return Some(None);
-        }
-        if !is_first && !self.take(',') || self.is_at_end() || !self.rest.starts_with('"') {
-            return None;
-        }
-        let name = unquote(self.text()?)?;
-        self.take(':').then_some(Some(name))
-    }
-
-    /// Skips the rest of a value.
-    pub fn skip(&mut self, piece: &Piece, depth: usize) -> Option<()> {
-        let mut is_first = true;
-        match piece {
-            Piece::Object | Piece::Array if depth > MAX_DEPTH => return None,
-            Piece::Object => {
-                while self.member(is_first)?.is_some() {
-                    let inner = self.piece()?;
-                    self.skip(&inner, depth + 1)?;
-                    is_first = false;
-                }
-            }
-            Piece::Array => {
-                while !self.take(']') {
-                    if !is_first && !self.take(',') {
-                        return None;
-                    }
-                    let inner = self.piece()?;
-                    self.skip(&inner, depth + 1)?;
-                    is_first = false;
-                }
-            }
-            _ => (),
-        }
-        Some(())
-    }
-}
-
 /// Decodes a string literal, replacing lone surrogates with U+FFFD.
 pub(crate) fn unquote(literal: &str) -> Option<String> {
-    let inner = literal.strip_prefix('"')?.strip_suffix('"')?;
-    if !inner.bytes().any(|byte| byte == b'\\' || byte < b' ') {
-        return Some(inner.to_owned());
-    }
-    units(literal).map(|text| String::from_utf16_lossy(&text))
+    serde_json::from_str(literal).ok().or_else(|| units(literal).map(|text| String::from_utf16_lossy(&text)))
 }
 
 #[cfg(test)]

@@ -343,7 +343,7 @@ impl LeaderFinder {
         let server = from.server.clone();
         leave(from, event_loop);
         self.redirects += 1;
-        if self.redirects % MAX_REDIRECTS == 0 {
+        if self.redirects.is_multiple_of(MAX_REDIRECTS) {
             self.note(&server, Problem::unreachable(format!("{} redirects in a row", self.redirects)));
         } else if self.is_free(&leader) {
             self.next = Some(leader);

@@ -1,8 +1,11 @@
 //! Messages between a node and its clients and applications (spec.md, "Messages").
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use crate::json::{Piece, Reader, quote, unquote};
+use serde_json::value::RawValue;
+
+use crate::json::{quote, unquote};
 
 /// Maximum length of a line from a node. A longer line is a protocol error.
 pub(crate) const MAX_LINE_BYTES: usize = 16 << 20;
@@ -67,72 +70,63 @@ pub(crate) struct Received<'a> {
     pub answer: String,
 }
 
+/// The members of an object. Their values stay encoded, because `serde_json` rejects a string with a lone
+/// surrogate, which an older log can contain.
+type Fields<'a> = BTreeMap<String, &'a RawValue>;
+
 impl<'a> Received<'a> {
     /// Decodes a line, which may contain several messages.
     pub fn read_all(line: &'a str) -> Result<Vec<Self>, String> {
-        let mut reader = Reader::new(line);
-        let mut messages = Vec::new();
-        while !reader.is_at_end() {
-            let message = Self::read(&mut reader);
-            messages.push(
-                message.ok_or_else(|| format!("not a valid message: {}", line.chars().take(80).collect::<String>()))?,
-            );
-        }
-        Ok(messages)
+        let objects = serde_json::Deserializer::from_str(line).into_iter::<Fields>();
+        let messages: Option<_> = objects.map(|fields| Self::read(&fields.ok()?)).collect();
+        messages.ok_or_else(|| format!("not a valid message: {}", line.chars().take(80).collect::<String>()))
     }
 
-    fn read(reader: &mut Reader<'a>) -> Option<Self> {
-        let Piece::Object = reader.piece()? else { return None };
+    fn read(fields: &Fields<'a>) -> Option<Self> {
         let mut message = Self::default();
-        let (mut inner_entry, mut own_entry) = (0, None);
-        let mut is_first = true;
-        while let Some(name) = reader.member(is_first)? {
-            is_first = false;
-            let piece = reader.piece()?;
-            match &*name {
-                "type" => message.kind = number(&piece)?,
-                "request" => inner_entry = message.read_request(reader, &piece)?,
-                "entry" => own_entry = Some(number(&piece)?),
-                "value" => (message.value, message.json) = (text(&piece)?, literal(&piece)?),
-                "read" => message.read = truth(&piece)?,
-                "watch" => message.watch = truth(&piece)?,
-                "save" => message.save = text(&piece)?,
-                "load" => message.load = text(&piece)?,
-                "commit" => message.commit = text(&piece)?,
-                "error" => message.error = text(&piece)?,
-                "leaderaddress" => message.leaderaddress = text(&piece)?,
-                "leaderport" => message.leaderport = text(&piece)?,
-                "leaderhost" => message.leaderhost = text(&piece)?,
-                "members" => message.members = text(&piece)?,
-                "cluster" => message.cluster = text(&piece)?,
-                "time_ms" => message.time_ms = number(&piece)?,
-                "later" => message.later = truth(&piece)?,
-                "called" => message.called = text(&piece)?,
-                "outcome" => message.outcome = text(&piece)?,
-                "answer" => message.answer = text(&piece)?,
-                _ => reader.skip(&piece, 0)?,
+        for (name, raw) in fields {
+            let json = raw.get();
+            match &**name {
+                "type" => message.kind = number(json)?,
+                "request" => message.read_request(json)?,
+                "value" => (message.value, message.json) = (unquote(json)?, json),
+                "read" => message.read = json.parse().ok()?,
+                "watch" => message.watch = json.parse().ok()?,
+                "save" => message.save = unquote(json)?,
+                "load" => message.load = unquote(json)?,
+                "commit" => message.commit = unquote(json)?,
+                "error" => message.error = unquote(json)?,
+                "leaderaddress" => message.leaderaddress = unquote(json)?,
+                "leaderport" => message.leaderport = unquote(json)?,
+                "leaderhost" => message.leaderhost = unquote(json)?,
+                "members" => message.members = unquote(json)?,
+                "cluster" => message.cluster = unquote(json)?,
+                "time_ms" => message.time_ms = number(json)?,
+                "later" => message.later = json.parse().ok()?,
+                "called" => message.called = unquote(json)?,
+                "outcome" => message.outcome = unquote(json)?,
+                "answer" => message.answer = unquote(json)?,
+                _ => (),
             }
         }
-        message.entry = own_entry.unwrap_or(inner_entry);
+        // This takes precedence over the entry in `request`.
+        if let Some(entry) = fields.get("entry") {
+            message.entry = number(entry.get())?;
+        }
         Some(message)
     }
 
-    /// Decodes the `request` field and returns its entry.
-    fn read_request(&mut self, reader: &mut Reader<'a>, piece: &Piece) -> Option<u64> {
-        let Piece::Object = piece else { return None };
-        let (mut entry, mut is_first) = (0, true);
-        while let Some(name) = reader.member(is_first)? {
-            is_first = false;
-            let piece = reader.piece()?;
+    fn read_request(&mut self, json: &str) -> Option<()> {
+        for (name, raw) in serde_json::from_str::<Fields>(json).ok()? {
             match &*name {
-                "id" => self.id = number(&piece)?,
-                "no" => self.no = number(&piece)?,
-                "noset" => self.noset = truth(&piece)?,
-                "entry" => entry = number(&piece)?,
-                _ => reader.skip(&piece, 0)?,
+                "id" => self.id = number(raw.get())?,
+                "no" => self.no = number(raw.get())?,
+                "noset" => self.noset = raw.get().parse().ok()?,
+                "entry" => self.entry = number(raw.get())?,
+                _ => (),
             }
         }
-        Some(entry)
+        Some(())
     }
 
     /// Whether this is the response to a [`ping`].
@@ -141,21 +135,8 @@ impl<'a> Received<'a> {
     }
 }
 
-fn number(piece: &Piece) -> Option<u64> {
-    let Piece::Number(digits) = piece else { return None };
-    digits.parse().ok().filter(|&number| number <= MAX_NUMBER)
-}
-
-fn literal<'a>(piece: &Piece<'a>) -> Option<&'a str> {
-    if let Piece::Text(literal) = piece { Some(literal) } else { None }
-}
-
-fn text(piece: &Piece) -> Option<String> {
-    unquote(literal(piece)?)
-}
-
-fn truth(piece: &Piece) -> Option<bool> {
-    if let Piece::Truth(truth) = piece { Some(*truth) } else { None }
+fn number(json: &str) -> Option<u64> {
+    json.parse().ok().filter(|&number| number <= MAX_NUMBER)
 }
 
 /// A message builder. Zero values are omitted.

@@ -6,7 +6,7 @@ use std::panic::panic_any;
 use std::sync::LazyLock;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use crate::message::{Line, MAX_NUMBER, Received};
+use crate::message::{Line, MAX_NUMBER, MAX_VALUE_COST, Received, value_cost};
 
 /// The metadata of a value that is passed to an application.
 #[derive(Clone, Copy, Debug)]
@@ -67,7 +67,8 @@ pub enum Outcome {
 
 /// A node rejects a response with more alarms and calls, or with a longer line.
 const MAX_ACTIONS: usize = 256;
-static MAX_ACTION_BYTES: LazyLock<usize> = LazyLock::new(line_limit);
+/// The rest of the line is for the other fields, and for an error in place of the value.
+static MAX_ACTION_BYTES: LazyLock<usize> = LazyLock::new(|| line_limit().saturating_sub(512));
 
 /// Returns the node's line limit: `PAXOS_MAX_LINE_BYTES` if it is a positive integer, or else the default.
 fn line_limit() -> usize {
@@ -78,8 +79,15 @@ fn line_limit() -> usize {
 /// The panic of an alarm or call that does not fit into the response. The request fails, and its earlier
 /// alarms and calls remain in effect.
 pub(crate) static ACTION_LIMIT: LazyLock<String> = LazyLock::new(|| {
-    format!("one response can have at most {MAX_ACTIONS} alarms and calls, of {} bytes in total", *MAX_ACTION_BYTES)
+    format!(
+        "one response can have at most {MAX_ACTIONS} alarms and calls, of {} bytes together with its value",
+        *MAX_ACTION_BYTES
+    )
 });
+
+/// The same for a value that exceeds [`MAX_VALUE_COST`].
+pub(crate) static VALUE_LIMIT: LazyLock<String> =
+    LazyLock::new(|| format!("the value of an alarm or call can have a size of at most {MAX_VALUE_COST}"));
 
 /// The encoded alarms and calls that an application requested while handling one value.
 #[derive(Debug, Default)]
@@ -117,11 +125,11 @@ impl<'a> TimedRequest<'a> {
     ///
     /// # Panics
     ///
-    /// In a read, or if one response has more than 256 alarms and calls or they exceed the node's line
-    /// limit. The latter fails only the request.
+    /// In a read, or if one response has more than 256 alarms and calls or they or their values exceed
+    /// the node's limits on size. The latter fails only the request.
     pub fn later(&self, value: &str, at: impl Into<Option<SystemTime>>) {
         let alarm = Line::inner().text("value", value).number("at_ms", milliseconds(at.into()));
-        self.schedule(|actions| &mut actions.later, alarm);
+        self.schedule(|actions| &mut actions.later, value, alarm);
     }
 
     /// Makes the leader perform the call configured by `--call NAME=…` with `value`. The `later` handler
@@ -129,16 +137,19 @@ impl<'a> TimedRequest<'a> {
     ///
     /// # Panics
     ///
-    /// In a read, or if one response has more than 256 alarms and calls or they exceed the node's line
-    /// limit. The latter fails only the request.
+    /// In a read, or if one response has more than 256 alarms and calls or they or their values exceed
+    /// the node's limits on size. The latter fails only the request.
     pub fn call(&self, name: &str, value: &str, until: impl Into<Option<SystemTime>>) {
         let call = Line::inner().text("name", name).text("value", value);
-        self.schedule(|actions| &mut actions.call, call.number("until_ms", milliseconds(until.into())));
+        self.schedule(|actions| &mut actions.call, value, call.number("until_ms", milliseconds(until.into())));
     }
 
-    fn schedule(&self, list: impl FnOnce(&mut PendingActions) -> &mut Vec<String>, action: Line) {
+    fn schedule(&self, list: impl FnOnce(&mut PendingActions) -> &mut Vec<String>, value: &str, action: Line) {
         let actions =
             self.actions.as_ref().expect("`later` and `call` are allowed only while a value is handled, not in a read");
+        if 6 * value.len() > MAX_VALUE_COST && value_cost(value) > MAX_VALUE_COST {
+            panic_any(VALUE_LIMIT.as_str());
+        }
         let mut actions = actions.borrow_mut();
         let count = actions.later.len() + actions.call.len();
         let action = action.close();
@@ -150,9 +161,15 @@ impl<'a> TimedRequest<'a> {
         list(&mut actions).push(action);
     }
 
-    /// Adds the alarms and calls to the response.
-    pub(crate) fn add_to(self, answer: Line) -> Line {
-        let PendingActions { later, call, .. } = self.actions.map(RefCell::into_inner).unwrap_or_default();
+    /// Adds the value, the alarms and the calls to the response. An error replaces a value that would make the
+    /// node reject the alarms and calls.
+    pub(crate) fn add_to(self, answer: Line, value: &str) -> Line {
+        let PendingActions { later, call, bytes } = self.actions.map(RefCell::into_inner).unwrap_or_default();
+        let answer = if bytes > 0 && bytes + crate::json::quote(value).len() > *MAX_ACTION_BYTES {
+            answer.text("value", &format!("error: {}", *ACTION_LIMIT))
+        } else {
+            answer.text("value", value)
+        };
         answer.list("later", &later).list("call", &call)
     }
 }
@@ -173,7 +190,7 @@ mod tests {
     fn answer(message: &Received, handle: impl FnOnce(&TimedRequest)) -> String {
         let request = TimedRequest::new(message);
         handle(&request);
-        request.add_to(Line::new(14)).end()
+        request.add_to(Line::new(14), "").end()
     }
 
     #[test]

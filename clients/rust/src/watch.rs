@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::credentials::advise;
 use crate::error::{NOT_ALLOWED, Problem, UNREACHABLE};
 use crate::event_loop::{Alarm, AlarmId, EventLoop, backoff};
-use crate::inbox::{Inbox, News, WatchRequest};
+use crate::inbox::{Inbox, WatchEvent, WatchRequest};
 use crate::leader_finder::redirect_of;
 use crate::message::{Line, Received, kind, ping};
 use crate::server::Server;
@@ -14,8 +14,6 @@ use crate::{Asked, Certainty, Error};
 
 /// A node is pinged after this much idle time.
 const QUIET: Duration = Duration::from_secs(15);
-/// Polling interval for a node of an older release, which responds only once.
-const POLL: Duration = Duration::from_secs(1);
 
 /// The action to take when the timer fires.
 #[derive(Clone, Copy)]
@@ -23,8 +21,6 @@ enum Next {
     Connect,
     /// Ping the node.
     Ping,
-    /// Poll the node again.
-    Ask,
     /// Fail over to another server.
     Leave,
 }
@@ -167,10 +163,6 @@ impl WatchStream {
         match self.next {
             Next::Connect => self.connect(servers, event_loop),
             Next::Ping => self.question(event_loop),
-            Next::Ask => {
-                self.ask("", event_loop);
-                self.wait(QUIET, Next::Ping, event_loop);
-            }
             Next::Leave => {
                 let text = format!("no response for {} ms", event_loop.limits.greeting.as_millis());
                 self.leave(Problem::unreachable(text), servers, event_loop);
@@ -210,22 +202,19 @@ impl WatchStream {
 
     /// Returns the error if the watch has failed.
     fn take(&mut self, message: &Received, servers: &[Server], event_loop: &mut EventLoop) -> Option<Problem> {
-        if message.is_pong() && matches!(self.next, Next::Ask) {
-            return None;
-        }
         // Schedules a ping for when the connection has been idle.
         self.wait(QUIET, Next::Ping, event_loop);
         if message.is_pong() {
             return None;
         }
         match message.kind {
+            kind::CLIENT_RESPONSE if message.read && !message.watch => {
+                return Some(Problem::new("malformed", "the node does not support watches; upgrade it"));
+            }
             kind::CLIENT_RESPONSE if message.read => {
                 self.attempts = 0;
                 self.failures.clear();
                 self.tell(message, event_loop);
-                if !message.watch {
-                    self.wait(POLL, Next::Ask, event_loop);
-                }
             }
             kind::CLIENT_REDIRECT => {
                 self.named = redirect_of(message).ok();
@@ -248,7 +237,7 @@ impl WatchStream {
         event_loop.cancel(&mut self.deadline);
         self.entry = message.entry;
         self.last = Some(message.value.clone());
-        self.inbox.put(Ok(News { value: message.value.clone(), entry: message.entry }));
+        self.inbox.put(Ok(WatchEvent { value: message.value.clone(), entry: message.entry }));
     }
 
     fn refused(&mut self, why: Problem, servers: &[Server], event_loop: &mut EventLoop) -> Option<Problem> {

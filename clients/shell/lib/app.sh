@@ -3,7 +3,7 @@
 
 # The application's functions. Library variables have a prefix, because bash scopes dynamically and a handler
 # could otherwise overwrite them.
-_paxosd_handle='' _paxosd_reader='' _paxosd_save='' _paxosd_load='' _paxosd_later='' _paxosd_is_handling=0
+_paxosd_handle='' _paxosd_reader='' _paxosd_save='' _paxosd_load='' _paxosd_digest='' _paxosd_later='' _paxosd_is_handling=0
 
 # The alarms and calls of the current response as JSON, and their count. The count is empty if nothing can be
 # scheduled.
@@ -13,8 +13,12 @@ _paxosd_alarms='' _paxosd_calls='' _paxosd_actions=''
 # PAXOS_MAX_LINE_BYTES if that is a positive integer.
 _PAXOSD_MAX_ACTION_BYTES=1310720
 [[ ! ${PAXOS_MAX_LINE_BYTES:-} =~ ^0*([1-9][0-9]{0,17})$ ]] || _PAXOSD_MAX_ACTION_BYTES=${BASH_REMATCH[1]}
-readonly _PAXOSD_MAX_ACTIONS=256 _PAXOSD_MAX_ACTION_BYTES
-_paxosd_action_bytes=0 _paxosd_is_full=0
+# The rest of the line is for the other fields, and for an error in place of the value.
+_PAXOSD_MAX_ACTION_BYTES=$((_PAXOSD_MAX_ACTION_BYTES - 512))
+readonly _PAXOSD_MAX_ACTIONS=256 _PAXOSD_MAX_ACTION_COST=1048576 _PAXOSD_MAX_ACTION_BYTES
+readonly _PAXOSD_ACTION_LIMIT="one response can have at most $_PAXOSD_MAX_ACTIONS alarms and calls, of $_PAXOSD_MAX_ACTION_BYTES bytes together with its value"
+# The limit that the current response has exceeded, if any.
+_paxosd_action_bytes=0 _paxosd_limit=''
 
 # Rejects the current value with the error $1, which becomes the response on every node.
 paxosd_refuse() {
@@ -29,7 +33,7 @@ paxosd_later() {
   _paxosd_check_action "${2:-}"
   paxosd_quote "$1"
   _paxosd_object value "$REPLY" at_ms "$_paxosd_at_ms"
-  _paxosd_reserve "$REPLY" || return 1
+  _paxosd_reserve "$REPLY" "$1" || return 1
   _paxosd_alarms+=,$REPLY
 }
 
@@ -41,16 +45,40 @@ paxosd_call() {
   paxosd_quote "$1" && name=$REPLY
   paxosd_quote "$2"
   _paxosd_object name "$name" value "$REPLY" until_ms "$_paxosd_at_ms"
-  _paxosd_reserve "$REPLY" || return 1
+  _paxosd_reserve "$REPLY" "$2" || return 1
   _paxosd_calls+=,$REPLY
 }
 
-# Counts the encoded alarm or call $1 against the limits. Once one has been refused, so are all later ones.
+# Counts the encoded alarm or call $1, whose value is $2, against the limits. Once one has been refused, so are all
+# later ones.
 _paxosd_reserve() {
   local LC_ALL=C
   _paxosd_actions=$((_paxosd_actions + 1)) _paxosd_action_bytes=$((_paxosd_action_bytes + ${#1} + 1))
-  ((_paxosd_actions <= _PAXOSD_MAX_ACTIONS && _paxosd_action_bytes <= _PAXOSD_MAX_ACTION_BYTES)) || _paxosd_is_full=1
-  return "$_paxosd_is_full"
+  [[ -z $_paxosd_limit ]] || return 1
+  if _paxosd_is_oversized "$2"; then
+    _paxosd_limit="the value of an alarm or call can have a size of at most $_PAXOSD_MAX_ACTION_COST"
+  elif ((_paxosd_actions > _PAXOSD_MAX_ACTIONS || _paxosd_action_bytes > _PAXOSD_MAX_ACTION_BYTES)); then
+    _paxosd_limit=$_PAXOSD_ACTION_LIMIT
+  fi
+  [[ -z $_paxosd_limit ]]
+}
+
+# Whether the value $1 exceeds the size limit (spec.md, "Maximum value size"). The first byte of a character counts
+# for all its bytes, and a character of four bytes is two UTF-16 units.
+_paxosd_is_oversized() {
+  local LC_ALL=C piece rest cost=0
+  ((6 * ${#1} > _PAXOSD_MAX_ACTION_COST)) || return 1
+  _paxosd_cut "$1"
+  for piece in "${_paxosd_pieces[@]}"; do
+    piece=${piece//[$'\x80'-$'\xbf']/}
+    rest=${piece//[$'\xf0'-$'\xff']/}
+    cost=$((cost + 12 * (${#piece} - ${#rest})))
+    piece=${rest//[$'\x01'-$'\x1f'$'\x7f'-$'\xef'\<\>\&]/}
+    cost=$((cost + 6 * (${#rest} - ${#piece})))
+    rest=${piece//[\"\\\/]/}
+    cost=$((cost + 2 * ${#piece} - ${#rest}))
+  done
+  ((cost > _PAXOSD_MAX_ACTION_COST))
 }
 
 # Checks that an alarm or call is allowed, and validates its time.
@@ -76,13 +104,15 @@ _paxosd_check_action() {
 
 # Runs an application process:
 #
-#   paxosd_run_app FUNCTION [--read FUNCTION] [--save FUNCTION --load FUNCTION] [--later FUNCTION] -- "$@"
+#   paxosd_run_app FUNCTION [--read FUNCTION] [--save FUNCTION --load FUNCTION [--digest FUNCTION]]
+#     [--later FUNCTION] -- "$@"
 #
 # The first function receives each value of the log in order and stores the response in $paxosd_answer.
 # $paxosd_id, $paxosd_no and $paxosd_entry hold the session id, request number and log entry. The function
 # must be deterministic: no clock except $paxosd_time_ms, no $RANDOM, and no files that other processes
 # change. --read handles reads, in a subshell: if it exits, only that read fails. --save and --load write and
-# read the snapshot file $1.
+# read the snapshot file $1. Given a saved file, --digest prints something that is equal for equal states, in a
+# subshell. The nodes compare its hash instead of the file.
 #
 # --later handles an expired alarm (paxosd_later) or the result of a call (paxosd_call): $paxosd_called is the
 # name, $paxosd_outcome is done, refused or unknown, and $paxosd_printed is the output. With --later,
@@ -99,6 +129,7 @@ paxosd_run_app() {
       --read) _paxosd_reader=$2 ;;
       --save) _paxosd_save=$2 ;;
       --load) _paxosd_load=$2 ;;
+      --digest) _paxosd_digest=$2 ;;
       --later) _paxosd_later=$2 ;;
       *) echo "paxosd_run_app: unknown option $1" >&2 && exit 1 ;;
     esac
@@ -172,22 +203,29 @@ _paxosd_apply() {
   [[ -z $_paxosd_read || -z $_paxosd_reader ]] || _paxosd_now_handling=$_paxosd_reader
   [[ -z $_paxosd_later ]] || _paxosd_set_time
   paxosd_unquote "${_paxosd_message[value]:-}"
-  _paxosd_is_handling=1 _paxosd_is_refused=0 _paxosd_action_bytes=0 _paxosd_is_full=0
+  _paxosd_is_handling=1 _paxosd_is_refused=0 _paxosd_action_bytes=0 _paxosd_limit=''
   if [[ -n $_paxosd_read ]]; then _paxosd_call_reader "$REPLY"; else "$_paxosd_now_handling" "$REPLY"; fi
   _paxosd_is_handling=0 _paxosd_actions=''
   [[ -z $_paxosd_noset ]] || return 0
   ((_paxosd_is_refused == 0)) || _paxosd_alarms='' _paxosd_calls=''
-  if ((_paxosd_is_full && !_paxosd_is_refused)); then
-    paxosd_answer="one response can have at most $_PAXOSD_MAX_ACTIONS alarms and calls, of $_PAXOSD_MAX_ACTION_BYTES bytes in total"
-    echo "the handler stopped at entry $paxosd_entry: $paxosd_answer" >&2
-    paxosd_answer="error: $paxosd_answer"
+  if [[ -n $_paxosd_limit ]] && ((!_paxosd_is_refused)); then
+    echo "the handler stopped at entry $paxosd_entry: $_paxosd_limit" >&2
+    paxosd_answer="error: $_paxosd_limit"
   fi
   # No client waits for the response to an alarm or a call result.
   [[ $_paxosd_now_handling != "$_paxosd_later" ]] || paxosd_answer=''
   paxosd_quote "$paxosd_answer" && paxosd_answer=$REPLY
+  [[ -n $_paxosd_limit || -z $_paxosd_alarms$_paxosd_calls ]] || _paxosd_fit_answer
   _paxosd_object id "$paxosd_id" no "$paxosd_no"
   _paxosd_send type 14 request "$REPLY" entry "$paxosd_entry" value "$paxosd_answer" read "$_paxosd_read" \
     later "${_paxosd_alarms:+[${_paxosd_alarms#,}]}" call "${_paxosd_calls:+[${_paxosd_calls#,}]}"
+}
+
+# Replaces the encoded $paxosd_answer with an error if it would make the node reject the alarms and calls.
+_paxosd_fit_answer() {
+  local LC_ALL=C
+  ((_paxosd_action_bytes + ${#paxosd_answer} > _PAXOSD_MAX_ACTION_BYTES)) || return 0
+  paxosd_quote "error: $_PAXOSD_ACTION_LIMIT" && paxosd_answer=$REPLY
 }
 
 # Calls the read handler in a subshell, so that an exit fails only this read. The final dot proves that the
@@ -227,7 +265,25 @@ _paxosd_save_or_load() {
   [[ -n ${_paxosd_message[save]:-} ]] || _paxosd_operation=load _paxosd_state_handler=$_paxosd_load
   _paxosd_state=${_paxosd_message[$_paxosd_operation]} paxosd_entry=${_paxosd_message[entry]:-0} paxosd_answer=''
   paxosd_unquote "$_paxosd_state"
-  [[ -n $_paxosd_state_handler ]] && "$_paxosd_state_handler" "$REPLY" ||
+  _paxosd_state_path=$REPLY _paxosd_hash=''
+  if [[ -n $_paxosd_state_handler ]] && "$_paxosd_state_handler" "$_paxosd_state_path"; then
+    [[ $_paxosd_operation == load || -z $_paxosd_digest ]] || _paxosd_hash_digest "$_paxosd_state_path"
+  else
     paxosd_answer="\"the application could not $_paxosd_operation its state\""
-  _paxosd_send type 14 entry "$paxosd_entry" "$_paxosd_operation" "$_paxosd_state" value "$paxosd_answer"
+  fi
+  _paxosd_send type 14 entry "$paxosd_entry" "$_paxosd_operation" "$_paxosd_state" value "$paxosd_answer" \
+    digest "$_paxosd_hash"
+}
+
+# Stores the hash of the digest of the snapshot $1 in $_paxosd_hash, as JSON. A failure does not fail the save.
+_paxosd_hash_digest() {
+  local _paxosd_output
+  if _paxosd_output=$(
+    set -o pipefail
+    "$_paxosd_digest" "$1" | if command -v sha256sum >/dev/null; then sha256sum; else shasum -a 256; fi
+  ); then
+    _paxosd_hash=\"${_paxosd_output%% *}\"
+  else
+    echo "cannot compute the digest of $1: $_paxosd_digest or sha256sum failed" >&2
+  fi
 }

@@ -12,14 +12,6 @@ _paxosd_read_text() {
   head -c 1048577 -- "$1" | LC_ALL=C tr '\r\0' '\n\n' | LC_ALL=C sed $'1s/^\xef\xbb\xbf//; s/[ \t]*$//; /^$/d'
 }
 
-# Whether the file $1 starts with a UTF-16 byte-order mark, or with an ASCII character in UTF-16.
-_paxosd_is_utf16() {
-  local start
-  start=$(od -An -tx1 -N2 -- "$1")
-  start=${start//[[:space:]]/}
-  [[ $start != 0000 && $start =~ ^(fffe|feff|00..|..00)$ ]]
-}
-
 # Loads the client file $1, or clears the credentials if $1 is empty. If the file is invalid, fails with the
 # reason in $paxosd_text and keeps the previous credentials.
 paxosd_use_credentials() {
@@ -42,8 +34,8 @@ paxosd_use_credentials() {
     paxosd_text="$file is accessible to other users; run: chmod o= $file"
   elif [[ ! -r $file ]]; then
     paxosd_text="cannot read client file $file: permission denied"
-  elif _paxosd_is_utf16 "$file"; then
-    paxosd_text="$file is encoded as UTF-16; save it as UTF-8"
+  elif [[ $text == $'\xff\xfe'* || $text == $'\xfe\xff'* ]]; then
+    paxosd_text="$file is not UTF-8 text; save it as UTF-8"
   elif [[ $text =~ (^|$'\n')[[:space:]]*pxk1\. ]]; then
     paxosd_text="$file contains a cluster key, which is only for nodes; \"paxosd key client\" creates a client file from it"
   elif [[ -z $token || $text != *-----END\ CERTIFICATE-----* && $name == paxosd ]]; then

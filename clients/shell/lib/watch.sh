@@ -1,9 +1,8 @@
 # shellcheck shell=bash disable=SC2034
 # Watches: reads whose response is sent again whenever it changes (clients/README.md, "Watches").
 
-# The idle time before a node is pinged, and the polling interval for a node of an older release, which
-# responds only once.
-readonly _PAXOSD_QUIET_MS=15000 _PAXOSD_POLL_MS=1000
+# The idle time before a node is pinged.
+readonly _PAXOSD_QUIET_MS=15000
 
 # Watches the read $1. Calls the function $2 with the first response and after each change, with
 # $paxosd_answer and $paxosd_entry set, until the function fails. Any node can serve a watch. $3 is the
@@ -58,7 +57,7 @@ _paxosd_watch_next() {
 # Runs the watch on the connected node, using the variables of paxosd_watch. Returns 0 if the callback has
 # ended the watch, 1 to reconnect or fail over, and 2 after a permanent error.
 _paxosd_watch_here() {
-  local wait_ms=$paxosd_greeting_ms next=leave _paxosd_watch_server=$_paxosd_server _paxosd_is_pushed
+  local wait_ms=$paxosd_greeting_ms next=leave _paxosd_watch_server=$_paxosd_server
   _paxosd_is_watching=1
   _paxosd_watch_ask "$_paxosd_cluster"
   _paxosd_watch_ping
@@ -73,10 +72,6 @@ _paxosd_watch_here() {
           paxosd_text="no response for $paxosd_greeting_ms ms" _paxosd_leave unreachable
           return 1
           ;;
-        ask)
-          _paxosd_watch_ask
-          wait_ms=$_PAXOSD_QUIET_MS next=question
-          ;;
         question)
           _paxosd_watch_ping
           wait_ms=$paxosd_greeting_ms next=leave
@@ -86,7 +81,11 @@ _paxosd_watch_here() {
     }
     case ${_paxosd_message[type]:-0}:${_paxosd_message[read]:-} in
       8:true)
-        _paxosd_attempts=0 _paxosd_failures=() _paxosd_is_pushed=${_paxosd_message[watch]:-}
+        [[ ${_paxosd_message[watch]:-} == true ]] || {
+          code=malformed text='the node does not support watches; upgrade it'
+          return 2
+        }
+        _paxosd_attempts=0 _paxosd_failures=()
         _paxosd_watch_deliver || return 0
         # A request in the callback has closed the watch's connection. Resume on the same node.
         ((_paxosd_is_watching)) || {
@@ -94,7 +93,6 @@ _paxosd_watch_here() {
           return 1
         }
         wait_ms=$_PAXOSD_QUIET_MS next=question
-        [[ $_paxosd_is_pushed == true ]] || wait_ms=$_PAXOSD_POLL_MS next=ask
         ;;
       10:*) _paxosd_learn ;;
       9:*)
@@ -105,8 +103,8 @@ _paxosd_watch_here() {
       16:*)
         _paxosd_read_error
         case $code:$_paxosd_has_result${_paxosd_message[request.noset]:-} in
-          # A ping response. It does not cancel a scheduled poll.
-          not-known-chosen:*true) [[ $next == ask ]] || wait_ms=$_PAXOSD_QUIET_MS next=question ;;
+          # A ping response.
+          not-known-chosen:*true) wait_ms=$_PAXOSD_QUIET_MS next=question ;;
           # not-known-chosen means that the client has seen an entry that this log lacks: the cluster was
           # replaced or restored from an older backup.
           malformed:* | not-known-chosen:* | line-too-long:* | value-too-large:* | answer-too-large:* | not-connected:0) return 2 ;;

@@ -22,6 +22,8 @@ export interface Attempt {
   readonly queue: CallQueue;
   /** Number of attempts so far. */
   tries: number;
+  /** Whether one of them has reached the target. */
+  has_started: boolean;
   /** Time of the next attempt. */
   at_ms: number;
   /** Why the last attempt failed. */
@@ -83,6 +85,7 @@ export class CallQueue {
   open(call: PendingCall, now_ms: number): Attempt {
     const about = {
       tries: 0,
+      has_started: false,
       reason: '',
       failing_ms: undefined,
       begins: undefined,

@@ -17,9 +17,11 @@
  *   therefore finds a foreign key in the log, and does not repeat the call under a new one.
  * - An at-most-once call runs only if the entry of step 1 is this leader's, and is not retried once it has
  *   started. Its outcome is otherwise `unknown`.
+ * - A call is `refused` only if no earlier attempt can have taken effect. A gateway or a failed login rejects a
+ *   retry without looking at its key, so the refusal says nothing about the earlier ones.
  * - No attempt starts while the application replays the log, in which finished calls appear to be pending.
  */
-import { fitsDatagram } from '../../core/types/value.js';
+import { fitsDatagram, hasLoneSurrogate, LONE_SURROGATE_TEXT } from '../../core/types/value.js';
 import { beginsOfRound, BEGUN_BEFORE, type PendingCall } from '../../core/types/pending-action.js';
 import { decreeOfSystemEntry, type CallOutcome } from '../../core/types/system-entry.js';
 import type { After } from '../../common/platform.js';
@@ -300,6 +302,9 @@ export class Calls {
     } else if (call.begun === BEGUN_BEFORE || (call.begun === undefined && isDivergent(call))) {
       const reason = 'another version or run of the application may already have made this call';
       this.#settle(attempt, 'unknown', '', reason);
+    } else if (call.begun === undefined && hasLoneSurrogate(call.value)) {
+      // The target would receive another value.
+      this.#settle(attempt, 'refused', '', LONE_SURROGATE_TEXT);
     } else if (call.begun === undefined) {
       attempt.begins ??= beginsOfRound(round() ?? 0);
       this.#propose(attempt, { of: call.key, begins: attempt.begins });
@@ -337,10 +342,19 @@ export class Calls {
     const { queue, state } = attempt;
     if (state !== 'busy') return;
     attempt.run = undefined;
+    const may_have_effect = attempt.has_started || attempt.call.begun !== attempt.begins;
+    attempt.has_started ||= has_started;
     if (outcome !== 'again') {
       queue.answered();
       if (answer === undefined) this.#warnResponseDropped(queue.name);
-      this.#settle(attempt, outcome, answer ?? '', reason);
+      if (outcome === 'refused' && may_have_effect) {
+        this.#settle(
+          attempt,
+          'unknown',
+          answer ?? '',
+          `${reason}, but an earlier attempt may have taken effect`,
+        );
+      } else this.#settle(attempt, outcome, answer ?? '', reason);
     } else if (queue.target?.is_once === true && has_started) {
       this.#settle(attempt, 'unknown', '', reason);
     } else {

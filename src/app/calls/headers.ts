@@ -1,6 +1,7 @@
 import { validateHeaderName, validateHeaderValue } from 'node:http';
+import { describeError } from '../../common/errors.js';
 import { readWholeFile } from '../../common/file-io.js';
-import { decodeTextFile, isUtf16, UTF16_ERROR } from '../../common/text-file.js';
+import { decodeTextFile } from '../../common/text-file.js';
 
 /** Headers that paxosd derives from the URL, the value and the call. They cannot be overridden. */
 const OWN = new Set([
@@ -23,13 +24,11 @@ export type Headers = Readonly<Record<string, readonly string[]>>;
  */
 export async function readHeaders(file: string, warn?: (text: string) => void): Promise<Headers> {
   const bytes = await readWholeFile(file).catch((error: unknown) => {
-    throw new Error(
-      `--headers: cannot read the file: ${error instanceof Error ? error.message : String(error)}`,
-    );
+    throw new Error(`--headers: cannot read the file: ${describeError(error)}`);
   });
-  if (isUtf16(bytes)) throw new Error(`--headers: ${file} ${UTF16_ERROR}`);
+  const text = decodeTextFile(bytes, (fault) => new Error(`--headers: ${file} ${fault}`));
   const headers = new Map<string, string[]>();
-  for (const [i, line] of decodeTextFile(bytes).split('\n').entries()) {
+  for (const [i, line] of text.split('\n').entries()) {
     if (line === '' || line.startsWith('#')) continue;
     const [, name = '', value = ''] = /^([^:\s]+):(.*)$/.exec(line) ?? [];
     const fault = faultOf(name, value.trim());

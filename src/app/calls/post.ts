@@ -1,9 +1,9 @@
+import { isUtf8 } from 'node:buffer';
 import { lookup as lookUp } from 'node:dns/promises';
 import type { LookupAddress } from 'node:dns';
-import { request as requestHttp, type IncomingHttpHeaders, type IncomingMessage } from 'node:http';
-import { request as requestHttps, type RequestOptions } from 'node:https';
+import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { LookupFunction } from 'node:net';
-import { ADDRESS_TIMEOUT } from '../../common/address-timeout.js';
+import { readBody, sendRequest } from '../../common/http-client.js';
 import { reasonOf } from '../../net/common/dial.js';
 import { printable } from '../../common/logging.js';
 import type { Headers } from './headers.js';
@@ -112,16 +112,15 @@ export async function post(posting: Posting): Promise<Posted> {
 
 function answerTo(posting: Posting, signal: AbortSignal): Promise<IncomingMessage> {
   const { url, headers, value, key, onConnected } = posting;
-  const options: RequestOptions = {
+  const connected = url.protocol === 'https:' ? 'secureConnect' : 'connect';
+  // The connection is direct, so the checked address is the one that is used. It is also new, because a
+  // failure on a reused one would not show whether the request has arrived.
+  return sendRequest(url, {
     method: 'POST',
-    // A dedicated connection bypasses any proxy in the environment, so the checked address is the one that is
-    // used. Besides, a failure on a reused connection would not show whether the request has arrived.
-    agent: false,
     lookup: guardedLookup(posting),
-    ...ADDRESS_TIMEOUT,
-    // Overrides NODE_TLS_REJECT_UNAUTHORIZED.
-    rejectUnauthorized: true,
     signal,
+    body: value,
+    onRequest: (request) => request.on('socket', (socket) => socket.once(connected, () => onConnected?.())),
     headers: {
       'content-type': 'text/plain; charset=utf-8',
       'user-agent': `paxosd/${VERSION}`,
@@ -129,13 +128,6 @@ function answerTo(posting: Posting, signal: AbortSignal): Promise<IncomingMessag
       'content-length': value.length,
       ...(key !== undefined && { 'idempotency-key': key }),
     },
-  };
-  return new Promise((resolve, reject) => {
-    const is_secure = url.protocol === 'https:';
-    (is_secure ? requestHttps : requestHttp)(url, options, resolve)
-      .on('socket', (socket) => socket.once(is_secure ? 'secureConnect' : 'connect', () => onConnected?.()))
-      .on('error', reject)
-      .end(value);
   });
 }
 
@@ -190,19 +182,8 @@ const systemResolve: Resolve = (name) => {
 
 /** Returns undefined if the body is too long or not UTF-8. */
 async function textOf(response: IncomingMessage): Promise<string | undefined> {
-  const parts: Uint8Array[] = [];
-  let length = 0;
-  for await (const part of response as AsyncIterable<Uint8Array>) {
-    parts.push(part);
-    length += part.length;
-    // Leaving the loop closes the connection.
-    if (length > MAX_ANSWER_BYTES) return undefined;
-  }
-  try {
-    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(Buffer.concat(parts));
-  } catch {
-    return undefined;
-  }
+  const body = await readBody(response, MAX_ANSWER_BYTES);
+  return body !== undefined && isUtf8(body) ? body.toString() : undefined;
 }
 
 /** Node.js error codes for a certificate from an untrusted CA. */

@@ -1,3 +1,4 @@
+import { describeError } from '../../common/errors.js';
 import {
   checkCommand,
   inheritedEnvironment,
@@ -99,5 +100,5 @@ async function targetOf(call: ParsedCall, log: Log): Promise<CallTarget> {
 }
 
 function callError(label: string, error: unknown): OptionError {
-  return new OptionError(`${label}: ${error instanceof Error ? error.message : String(error)}`);
+  return new OptionError(`${label}: ${describeError(error)}`);
 }

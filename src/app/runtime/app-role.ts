@@ -129,9 +129,17 @@ export class AppRole {
     this.#active_version = current;
     this.#decided = this.is_active;
     this.#options.standby.forget();
-    if (is_named && current?.void_from !== undefined) this.#options.forget(current.void_from);
+    if (is_named && current?.void_from !== undefined) this.#applyRewrite(current.void_from);
     if (this.#run !== undefined) this.#change(this.#run);
     return true;
+  }
+
+  /** A rewrite may name the version that was already active. Its running process is then the one that differed. */
+  #applyRewrite(void_from: Entry): void {
+    const { forget, divergence, reload } = this.#options;
+    forget(void_from);
+    divergence.forget();
+    if (this.is_active && this.#run !== undefined && !this.is_standby) reload();
   }
 
   /**

@@ -6,6 +6,7 @@ import type { Comparisons } from './divergence/standby.js';
 import { suggesting, type Condition } from '../../cluster/conditions/condition.js';
 import type { Consumer } from '../../options/consumer.js';
 import type { AgentState } from '../../core/state/state.js';
+import { isAppAbsent } from '../../core/state/versions.js';
 import type { SnapshotOffer } from './resume.js';
 
 /**
@@ -44,7 +45,7 @@ type AppWork =
       readonly hanging_entry: number | null;
       /** Why the application could not serve a request now; null if it could. */
       readonly obstacle: string | null;
-      /** The first entry for which its response differed from the one that clients received. */
+      /** The entry at which its response or its state has differed from that of the others. */
       readonly differs_at?: number;
     });
 
@@ -84,8 +85,8 @@ export function summaryOfProcess(
   const { next = null, done = null, busy = null, failing_entry = null, hanging_entry = null } = status;
   const { replay_to, state_bytes, differs_at } = about;
   const reason = about.condition?.text ?? null;
-  // On Node.js 20, a literal that starts with a spread and adds properties gets a new hidden class each time.
-  return Object.assign({}, status, {
+  return {
+    ...status,
     next,
     done,
     busy,
@@ -96,7 +97,7 @@ export function summaryOfProcess(
     ...(done !== null && done < replay_to && { replay_to }),
     ...(differs_at !== undefined && { differs_at }),
     ...versionOf(about),
-  });
+  };
 }
 
 /** Summarizes an application that connected on its own. `app` is undefined if none is connected. */
@@ -129,6 +130,8 @@ export interface AppProgress extends Partial<Pick<AppStatus, 'last_end' | 'faili
    * Whether another version is active. That version has already processed any entry that crashes this one.
    */
   readonly is_other?: boolean;
+  /** What `failing_entry` is, if no client can have received a response to it. */
+  readonly skippable?: string | undefined;
   readonly consumer: Consumer;
 }
 
@@ -181,7 +184,9 @@ function crashCondition(app: AppProgress): Condition {
   if (app.is_other === true) return { code, text: `${cause}. Fix it` };
   const { crash_advice } = app.consumer;
   if (crash_advice !== undefined) return { code, text: `${cause}. ${crash_advice}` };
-  return { code, ...suggesting(`${cause}. Fix it or roll it back`, `skip ${failing_entry}`) };
+  if (app.skippable === undefined) return { code, text: `${cause}. Fix it or its machine, or roll it back` };
+  const text = `${cause}. The entry is ${app.skippable}. Fix the application or roll it back`;
+  return { code, ...suggesting(text, `skip ${failing_entry}`) };
 }
 
 /** Why an application waits for a snapshot, although it has requested the log. */
@@ -196,6 +201,14 @@ export function foreignFilesCondition({ subject }: Consumer, offer: SnapshotOffe
   return { code: 'app-snapshot-missing', text };
 }
 
+/** Why an application that cannot load snapshots receives no entry. */
+export const UNCHECKED_FILES: Condition = {
+  code: 'app-snapshot-missing',
+  text:
+    "the application's database may belong to another log, and it cannot load a snapshot. Stop this node, move the " +
+    'database away, and restart it to replay the log. If the database has only entries of this log, start once with --app-adopt',
+};
+
 export function divergenceCondition(app: Pick<LocalApp, 'consumer'>, entry: number): Condition {
   return { code: 'app-diverged', text: `${app.consumer.subject} diverges at entry ${entry}` };
 }
@@ -209,7 +222,11 @@ export function replacementCondition(app: LocalApp, is_compared: boolean): Condi
   const { summary } = app;
   // The rollout state covers a standby.
   if (!('saves' in summary) || summary.standby !== undefined) return undefined;
-  if (summary.differs_at !== undefined) return divergenceCondition(app, summary.differs_at);
+  if (summary.differs_at !== undefined) {
+    return app.condition?.code === 'app-diverged'
+      ? app.condition
+      : divergenceCondition(app, summary.differs_at);
+  }
   if (!app.is_everywhere) return undefined;
   const is_saving = summary.busy === 'saving' && summary.stalled_step === undefined;
   if (summary.obstacle !== null && !is_saving) return app.condition;
@@ -232,15 +249,7 @@ export function failureOf(local: Pick<LocalApp, 'summary' | 'consumer'>): string
     : undefined;
 }
 
-/**
- * Whether the log has an active application version, and this node has neither `--app` nor a connected
- * application.
- */
-export function lacksApplication({ config, learner }: AgentState, app: AppSummary): boolean {
-  return (
-    !config.has_app &&
-    config.is_witness !== true &&
-    learner.active_version !== undefined &&
-    app.state === 'none'
-  );
+/** Whether the cluster has an application, and this node has neither `--app` nor a connected one. */
+export function lacksApplication(state: AgentState, app: AppSummary): boolean {
+  return isAppAbsent(state) && state.config.is_witness !== true && app.state === 'none';
 }

@@ -23,7 +23,8 @@ import type { AppRead } from '../../core/types/effect.js';
 import { entry, type Entry } from '../../core/types/ids.js';
 import type { InvalidResponse } from '../../core/types/invalid-response.js';
 import type { AppResponse, ClientApp, Greeting } from '../../core/types/message.js';
-import type { PendingAction } from '../../core/types/pending-action.js';
+import type { SaveResult } from '../../snapshots/save-result.js';
+import { describeError } from '../../common/errors.js';
 import type { After } from '../../common/platform.js';
 import type { ApplicationMetadata } from '../../journal/application-metadata.js';
 import type { ClientConnection, ClientRefusal } from '../../net/clients/client-connection.js';
@@ -31,7 +32,7 @@ import { LogReaders } from '../stream/app-readers.js';
 import type { AppSource } from '../stream/app-stream.js';
 import type { TimeSource } from '../stream/log-time.js';
 import type { PendingActions } from '../stream/pending-actions.js';
-import type { AppSummary } from './app-summary.js';
+import { UNCHECKED_FILES, type AppSummary } from './app-summary.js';
 import type { CheckpointStore } from './checkpoint-store.js';
 import { newPace, readerCallbacks, type Dispatcher } from './dispatcher.js';
 import { ResponseCheck, type Difference } from './divergence/response-check.js';
@@ -73,7 +74,10 @@ export interface ApplicationOptions extends AppProgramOptions {
   /** The responses that clients received, which the application must reproduce. */
   readonly sent_responses?: SentResponses & { cut(entry: Entry): void };
   /** Application metadata that persists across restarts of the node. */
-  readonly note?: Pick<ApplicationMetadata, 'files' | 'used_by' | 'markFiles' | 'dependencies' | 'keep'>;
+  readonly note?: Pick<
+    ApplicationMetadata,
+    'files' | 'is_unchecked' | 'used_by' | 'markFiles' | 'dependencies' | 'needs_app' | 'keep'
+  >;
   /** Exchanges snapshot files with an application that runs as another user. */
   readonly exchange?: Pick<AppExchange, 'receive' | 'removeCopy' | 'close'> | undefined;
   /** Set if the application may share files with that of another node, which runs only while it leads. */
@@ -97,6 +101,8 @@ export interface ClusterView {
   readonly ownSnapshots: () => readonly Entry[];
   /** See `Versions.awaits_name`. */
   readonly awaitsName: () => boolean;
+  /** See `Skips.describeSkippable`. Without it, no skip is suggested. */
+  readonly describeSkippable?: (entry: Entry) => string | undefined;
 }
 
 /** The view of a node that has no peers. */
@@ -126,15 +132,15 @@ export abstract class Application {
   #runs = 0;
   /** Returns the highest known commit index. */
   #known = (): Entry => entry(0);
-  /** The end of the log, including entries that a new leader has inherited and not yet committed again. */
-  #log_end = (): number => 0;
   #time: TimeSource | undefined;
   /** Whether it has been offered entries although the log names no version. */
   #runs_unnamed = false;
+  /** Whether the write of `recordPresence` is in progress. */
+  #is_recording = false;
+  /** Whether the last external application was refused for its files. */
+  protected has_refused_files = false;
   /** The name under which the program runs; see `versionName`. */
   #version: string | undefined;
-  /** The active version whose responses this program did not reproduce, although it has the same name. */
-  #diverged_from: string | undefined;
   /** The local version, if it was active until a cutover. */
   replaced_version: string | undefined;
   /** The features that the application declared when it last connected. */
@@ -146,10 +152,7 @@ export abstract class Application {
     this.consumer = options.consumer ?? APPLICATION;
     this.answers = new ResponseCheck(sent_responses);
     this.standby = new Standby(sent_responses);
-    this.program = new AppProgram(options, () => {
-      this.#diverged_from = undefined;
-      this.onProgramChanged();
-    });
+    this.program = new AppProgram(options, () => this.onProgramChanged());
     this.#version = options.version;
   }
 
@@ -179,22 +182,16 @@ export abstract class Application {
       version,
       alias: is_unchanged ? dependencies?.version_without : undefined,
       active: this.logged.active_version?.version,
-      diverged_from: this.#diverged_from,
     });
   }
 
   /** Applies a change of the program or of the active version. Returns whether the local version has changed. */
   protected updateVersion(): boolean {
-    const active = this.logged.active_version?.version;
-    if (this.answers.verdict === 'changed' && active !== undefined && this.consumer.has_versions) {
-      // An unnamed new version: it becomes a standby like any other.
-      this.#diverged_from = active;
-      if (this.#version !== undefined) this.answers.reset();
-    }
     const version = this.#version_name;
     if (version === this.#version) return false;
     this.#version = version;
     this.standby.forget();
+    this.answers.reset();
     this.driver?.dispatch({ type: 'app-version', version });
     return true;
   }
@@ -218,12 +215,10 @@ export abstract class Application {
     driver: Dispatcher,
     known: () => Entry,
     logged: LoggedAppState = this.logged,
-    logEnd: () => number = known,
     cluster = ALONE,
   ): void {
     const { hang_ms, log } = this.options;
     this.#known = known;
-    this.#log_end = logEnd;
     this.driver = driver;
     this.#time = source.time;
     this.logged = logged;
@@ -231,17 +226,64 @@ export abstract class Application {
     this.#version = this.#version_name;
     const onAttached = (first: Entry, reads: boolean, later: boolean): void => {
       this.features = reads ? { serves_reads: true } : {};
+      this.recordPresence();
       this.beginRun(first, later);
       driver.dispatch({ type: 'app-attached', first, reads });
     };
+    const mayReceive = (): boolean => this.is_named_or_exempt && !this.#is_recording;
     this.readers = new LogReaders({
       source,
-      app_source: { ...source, committed: () => (this.is_named_or_exempt ? source.committed() : entry(0)) },
+      app_source: { ...source, committed: () => (mayReceive() ? source.committed() : entry(0)) },
       mayRegister: () => !this.is_child,
+      whyRefused: (first) => this.#whyRefused(first),
       callbacks: { ...readerCallbacks(driver, log), onAttached },
       newPace: () => newPace(driver),
       hang_ms,
     });
+  }
+
+  /**
+   * After a restore, an external application must begin at entry 0 once, because the node cannot replace its database.
+   * It is refused instead of kept waiting, so that its successor can register.
+   */
+  #whyRefused(first: Entry): string | undefined {
+    const { note, log } = this.options;
+    if (note?.is_unchecked !== true) return undefined;
+    this.recordPresence();
+    this.has_refused_files = first > 0;
+    if (first > 0) return UNCHECKED_FILES.text;
+    note.keep({ is_unchecked: undefined }).catch((error: unknown) => {
+      log(
+        'warn',
+        'app-state-file',
+        `cannot record that the application's database is new: ${describeError(error)}`,
+      );
+    });
+    return undefined;
+  }
+
+  /**
+   * Records that the cluster has an application. An external one receives no entry until that is durable, so the
+   * node cannot forget it after a client has seen one of its responses.
+   */
+  recordPresence(): void {
+    const { note, log } = this.options;
+    if (note === undefined || note.needs_app === true) return;
+    this.#is_recording = true;
+    this.driver?.dispatch({ type: 'app-required' });
+    void note
+      .keep({ needs_app: true })
+      .catch((error: unknown) => {
+        log(
+          'warn',
+          'app-state-file',
+          `cannot record that the cluster has an application: ${describeError(error)}`,
+        );
+      })
+      .finally(() => {
+        this.#is_recording = false;
+        this.readers?.wake();
+      });
   }
 
   /** Whether the application may receive entries, as far as the name of its version is concerned. */
@@ -274,7 +316,6 @@ export abstract class Application {
     this.#runs++;
     this.replay_end = this.#known();
     this.first = first;
-    if (this.leads) this.#checkState();
   }
 
   /**
@@ -335,24 +376,9 @@ export abstract class Application {
     return this.standby.unknown;
   }
 
-  /**
-   * Warns if the application's state is ahead of the log. With the state of an earlier cluster it would skip
-   * new entries.
-   */
-  #checkState(): void {
-    const logged = Math.max(this.#known(), this.#log_end());
-    if (this.first <= logged) return;
-    const text =
-      `the application's state covers ${this.first} entries, but the log ` +
-      `has only ${logged}; it receives no entries until the log reaches ` +
-      'that length. If the state belongs to another cluster, remove it';
-    this.options.log('warn', 'app-state-file', text);
-  }
-
   /** Call when this node becomes leader. Clients now wait for the application's responses. */
   lead(): void {
     this.leads = true;
-    this.#checkState();
   }
 
   /** Call when this node steps down. */
@@ -453,6 +479,6 @@ export abstract class Application {
     file: string,
     has_writes?: boolean,
     discards_empty?: boolean,
-  ): Promise<readonly PendingAction[]>;
+  ): Promise<SaveResult>;
   abstract onSaved(saved: SavedFile): void;
 }

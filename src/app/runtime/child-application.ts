@@ -13,8 +13,8 @@
  * Invariants:
  *
  * - The child process's response to an entry reaches the core only through `AppRole`, which withholds those
- *   of a standby and of a changed program.
- * - A standby or a diverged application saves no snapshot (`can_save`), because other nodes would load it.
+ *   of a standby and of a run that has diverged.
+ * - A standby or an application in doubt saves no snapshot (`can_save`), because other nodes would load it.
  * - The application resumes from its own files only if `decideStart` accepts them.
  * - A start that does not resume from a checkpoint first deletes them all. A snapshot contains a token too, so a
  *   database that is partly loaded could otherwise pass for the one that the token describes.
@@ -25,8 +25,9 @@ import type { SavedFile } from '../../cluster/snapshots/snapshot-scheduler.js';
 import type { AppRead } from '../../core/types/effect.js';
 import { entry, type Entry } from '../../core/types/ids.js';
 import type { InvalidResponse } from '../../core/types/invalid-response.js';
-import type { PendingAction } from '../../core/types/pending-action.js';
+import type { SaveResult } from '../../snapshots/save-result.js';
 import type { LoadFile } from '../../snapshots/load-file.js';
+import type { AppProblem } from '../stream/app-problem.js';
 import type { AppSource } from '../stream/app-stream.js';
 import type { PendingActions } from '../stream/pending-actions.js';
 import type { CommandOptions } from '../../process/app-command.js';
@@ -34,6 +35,7 @@ import { AppFailures } from './app-failures.js';
 import { AppRole } from './app-role.js';
 import {
   summaryOfProcess,
+  UNCHECKED_FILES,
   divergenceCondition,
   foreignFilesCondition,
   progressCondition,
@@ -41,6 +43,7 @@ import {
 } from './app-summary.js';
 import { Application, type ApplicationOptions, type AppRunner, type LoggedAppState } from './application.js';
 import { ApplyBatcher } from './apply-batcher.js';
+import type { Auditor } from './auditor.js';
 import { answerEvent, clientCallbacks, type Dispatcher } from './dispatcher.js';
 import { DivergenceHandler } from './divergence/divergence-handler.js';
 import type { Difference } from './divergence/response-check.js';
@@ -49,7 +52,7 @@ import { ReadCache } from './read-cache.js';
 import { AppProcess, type AppProcessCallbacks, type AppProcessOptions } from './runner/app-process.js';
 import { openOwnerCheckedListener } from './runner/owner-checked-listener.js';
 import { SharedFileGuard } from './shared-files.js';
-import type { SnapshotChecker, SnapshotFault } from './snapshot-check.js';
+import type { SaveRequest, SnapshotChecker, SnapshotFault } from './snapshot-check.js';
 import { StartingState } from './starting-state.js';
 import { limitedLog } from '../../common/logging.js';
 import { FileGuard, type FileUse } from './file-guard.js';
@@ -71,10 +74,30 @@ const LAST_COMMIT_MS = 2000;
 type Checkpoints = NonNullable<ApplicationOptions['checkpoints']>;
 type StartingChoice = () => ReturnType<StartingState['choose']>;
 
+/** The result of a save for an audit. */
+export interface DraftResult extends SaveResult {
+  /** The token that the file contains, if the application has one. */
+  readonly token: string | undefined;
+  /** How long the save has delayed the application's responses. */
+  readonly pause_ms: number;
+  /** How long it has taken, which is longer for a save in the background. */
+  readonly save_ms: number;
+}
+
 export class ChildApplication extends Application {
   readonly is_child = true;
   override readonly shared_files: SharedFileGuard | undefined;
+  /** Undefined for the replica of a managed program, which verifies its own files. */
+  auditor: Auditor | undefined;
+  /** The first entry that the current run has executed, if any. */
+  first_executed: Entry | undefined;
   readonly #starting_state: StartingState;
+  /** The last entry whose crashes have caused a rebuild. */
+  #rebuilt_for: Entry | undefined;
+  /** The last save: the token that it contains, when it began, and its durations (`DraftResult`). */
+  #saving = { token: undefined as string | undefined, began_ms: 0, pause_ms: 0, save_ms: 0 };
+  /** Whether the last run has started from a snapshot. */
+  #has_loaded = false;
   /** Undefined if the node records nothing about the application's files. */
   readonly #file_guard: FileGuard | undefined;
   #divergence: DivergenceHandler | undefined;
@@ -108,6 +131,7 @@ export class ChildApplication extends Application {
     this.#starting_state = new StartingState({
       states: options.states,
       checkpoints: options.checkpoints,
+      base: () => this.auditor?.base,
       role: () => {
         if (this.#role === undefined) throw new Error('the application is not attached to the log');
         return this.#role;
@@ -179,17 +203,15 @@ export class ChildApplication extends Application {
     const version = (): string | undefined => this.version;
     const done = (): Entry | undefined => this.#process?.status.done;
     const reload = (): void => this.reload();
-    const leads = (): boolean => this.leads;
     const forget = (entry: Entry): void => this.options.sent_responses?.cut(entry);
     const divergence = new DivergenceHandler({
       check: this.answers,
       driver,
-      leads,
+      hasFinding: () => this.auditor?.has_finding === true,
       version,
       done,
       reload,
-      onDiverged: () => this.#discardCheckpoints(),
-      onChanged: () => this.onProgramChanged(),
+      onDiverged: () => this.#onDiverged(driver),
       log,
     });
     this.#divergence = divergence;
@@ -207,6 +229,13 @@ export class ChildApplication extends Application {
     });
   }
 
+  #onDiverged(driver: Dispatcher): void {
+    this.#discardCheckpoints();
+    this.auditor?.onDiverged();
+    const reason = this.divergence_condition?.text;
+    if (reason !== undefined) driver.dispatch({ type: 'app-failed', reason });
+  }
+
   #newProcess(command: CommandOptions, source: AppSource, driver: Dispatcher, role: AppRole): AppRunner {
     const { sent_responses = NO_SENT_RESPONSES, checkpoints, log, hang_ms } = this.options;
     const { run = (options: AppProcessOptions) => new AppProcess(options) } = this.options;
@@ -214,6 +243,8 @@ export class ChildApplication extends Application {
     return run({
       command,
       chooseState: (first) => this.#startAt(first, driver),
+      admitFiles: (first) =>
+        this.#starting_state.admit(first, () => this.options.note?.is_unchecked === true),
       resume: checkpoints && ((token, has_time) => this.#resume(token, has_time, checkpoints, driver)),
       beforeStart: async () => this.#file_guard?.beforeStart(this.program.versions.scanning),
       source: {
@@ -223,7 +254,7 @@ export class ChildApplication extends Application {
           // Followers expose entries in batches. Otherwise every response would fetch the few newly chosen
           // entries.
           const end = this.leads ? source.committed() : this.#batcher.end;
-          return this.#limit === undefined ? end : entry(Math.min(end, this.#limit));
+          return entry(Math.min(end, this.#limit ?? end, this.auditor?.limit ?? end));
         },
         // Also request the responses that no client can retrieve any more. They are compared with the digests
         // or replace missing ones, and only they distinguish a slow replay from a hang.
@@ -255,6 +286,7 @@ export class ChildApplication extends Application {
       await this.#file_guard?.markForeign();
       state = await choose();
     }
+    this.#has_loaded = state !== undefined;
     // The application will not repeat the responses to the entries in the snapshot.
     if (state !== undefined) driver.dispatch({ type: 'recalled', answers: state.answers });
     return state;
@@ -276,9 +308,7 @@ export class ChildApplication extends Application {
     const checkpoint = await checkpoints.read(token);
     // A divergence may be reported while the choice is pending.
     const resumable = (): Entry | undefined =>
-      checkpoint?.has_time === has_time && this.answers.difference === undefined
-        ? checkpoint.entry
-        : undefined;
+      checkpoint?.has_time === has_time && !this.#is_doubted ? checkpoint.entry : undefined;
     const snapshot = await this.#chooseState(() => this.#starting_state.chooseAt(resumable), driver);
     if (snapshot !== undefined) return { state: snapshot, committer: this.#newCommitter(checkpoints) };
     assertInvariant(checkpoint !== undefined, 'an application resumes only from a checkpoint', {});
@@ -315,10 +345,11 @@ export class ChildApplication extends Application {
       ...clientCallbacks(driver),
       onAttached: (first, reads, later = false) => {
         this.#starting_state.onAttached();
-        this.#snapshot_check?.onAttached(first);
         const saves = this.#process?.status.saves === true;
         this.features = { ...(!saves && { lacks_save: true }), ...(reads && { serves_reads: true }) };
         this.beginRun(first, later);
+        this.first_executed = undefined;
+        this.auditor?.onAttached();
         role.attached(first, reads);
         this.#guardFiles();
       },
@@ -330,10 +361,7 @@ export class ChildApplication extends Application {
         driver.dispatch({ type: 'app-detached', expected: true });
       },
       onRunOver: () => this.#starting_state.cancel(),
-      onLoadFailed: (state) => {
-        this.#snapshot_check?.onLoadFailed(state.entry);
-        states?.failed(state);
-      },
+      onLoadFailed: (state) => states?.failed(state),
       onDamaged: () => {
         this.#starting_state.markDamaged();
         this.#discardCheckpoints();
@@ -341,12 +369,14 @@ export class ChildApplication extends Application {
       },
       onBusy: (busy) => {
         driver.dispatch({ type: 'app-busy', busy });
+        this.#measureSave(busy);
         if (busy) return;
         void exchange?.removeCopy();
         this.#guardFiles();
       },
       onAnswer: (entry, value, actions_digest) => {
         this.assertNamed(entry);
+        this.first_executed ??= entry;
         this.#failures.onProcessed(entry, this.replay_end);
         if (role.passes(entry, value, actions_digest)) {
           driver.dispatchSoon(answerEvent(entry, value, actions_digest));
@@ -359,25 +389,60 @@ export class ChildApplication extends Application {
       },
       onInvalidResponse: (invalid) => driver.dispatchSoon({ type: 'app-invalid', ...invalid }),
       onReadAnswered: (ticket, value) => {
-        if (!this.answers.may_answer || role.is_standby) return;
+        if (!this.#may_serve) return;
         this.#reads.onResponse(ticket, value);
         driver.dispatchSoon({ type: 'read-answered', ticket, value });
       },
-      onProblem: (problem) => {
-        if (problem.kind === 'failing' && problem.entry !== undefined && !role.is_active) {
-          this.standby.crashed(problem.entry);
-        }
-        // A step-down would only pass a close on to a node that has to repeat it.
-        const may_step_down = this.leads && !(this.#is_retained && this.unsaved_obstacle !== undefined);
-        if (this.#failures.isReason(problem, may_step_down, this.is_everywhere)) {
-          driver.dispatch({ type: 'app-failed', reason: problem.text });
-        }
-      },
+      onProblem: (problem) => this.#onProblem(problem, driver, role),
     };
   }
 
+  #onProblem(problem: AppProblem, driver: Dispatcher, role: AppRole): void {
+    if (problem.kind === 'failing' && problem.entry !== undefined) {
+      if (role.is_active) this.#rebuildIfExecuted(problem.entry);
+      else this.standby.crashed(problem.entry);
+    }
+    // A step-down would only pass a close on to a node that has to repeat it.
+    const may_step_down = this.leads && !(this.#is_retained && this.unsaved_obstacle !== undefined);
+    if (this.#failures.isReason(problem, may_step_down, this.is_everywhere)) {
+      driver.dispatch({ type: 'app-failed', reason: problem.text });
+    }
+  }
+
+  /** A crash at an entry that the same version has executed elsewhere points to damage of the local files. */
+  #rebuildIfExecuted(crashed_at: Entry): void {
+    const has_snapshot = this.cluster.ownSnapshots().some((at) => this.#role?.mayBeginWith(at));
+    const is_resumed = this.first > 0 && !this.#has_loaded;
+    if (!this.#wasExecuted(crashed_at) || !has_snapshot || !is_resumed) return;
+    if (this.#rebuilt_for === crashed_at || !this.consumer.has_versions) return;
+    this.#rebuilt_for = crashed_at;
+    const text = `the application crashes at entry ${crashed_at}, which was executed before; rebuilding its state from a snapshot and the log`;
+    this.options.log('warn', 'app-damaged', text);
+    // Deferred, because the caller is still handling the exit.
+    queueMicrotask(() => this.rebuild());
+  }
+
+  #wasExecuted(at: Entry): boolean {
+    return (this.options.sent_responses?.get(at) ?? 0) !== 0;
+  }
+
+  #measureSave(is_busy: boolean): void {
+    const now_ms = this.options.now_ms?.() ?? performance.now();
+    if (is_busy) {
+      this.#saving = { token: this.#committer?.token, began_ms: now_ms, pause_ms: Infinity, save_ms: 0 };
+      return;
+    }
+    this.#saving.save_ms = now_ms - this.#saving.began_ms;
+    this.#saving.pause_ms = Math.min(this.#saving.pause_ms, this.#saving.save_ms);
+  }
+
   get pending_actions(): PendingActions | undefined {
-    return this.is_standby || !this.answers.may_answer ? undefined : this.#process?.pending_actions;
+    return this.#may_serve ? this.#process?.pending_actions : undefined;
+  }
+
+  /** Whether the results of the current run may have an effect outside the node. */
+  get #may_serve(): boolean {
+    return !this.is_standby && this.answers.may_answer && this.auditor?.has_finding !== true;
   }
 
   protected get processed(): Entry | undefined {
@@ -386,7 +451,9 @@ export class ChildApplication extends Application {
 
   /** The entry that repeatedly crashes the active version, if that version can save its state. */
   get unsaved_crash(): Entry | undefined {
-    return this.#may_save_before_entry ? this.#process?.status.failing_entry : undefined;
+    const failing = this.#may_save_before_entry ? this.#process?.status.failing_entry : undefined;
+    // Otherwise the local state may be the cause.
+    return failing !== undefined && !this.#wasExecuted(failing) ? failing : undefined;
   }
 
   /**
@@ -408,7 +475,7 @@ export class ChildApplication extends Application {
   }
 
   get #may_save_before_entry(): boolean {
-    const can_save = this.features.lacks_save !== true && this.answers.difference === undefined;
+    const can_save = this.features.lacks_save !== true && !this.#is_doubted;
     const is_active = this.#role?.is_active === true && this.consumer.has_versions;
     return can_save && is_active && this.#process?.status.state !== 'stopped';
   }
@@ -463,26 +530,32 @@ export class ChildApplication extends Application {
     return done !== undefined && done >= this.replay_end;
   }
 
-  /** Set if the application is a changed program whose responses must not reach clients. */
+  /** Set if the node must not lead, because no audit or rewrite could resolve a divergence. */
   get divergence_condition(): Condition | undefined {
-    const entry = this.#divergence?.changed_at;
-    return entry === undefined ? undefined : divergenceCondition(this, entry);
+    const { difference, is_final } = this.answers;
+    if (this.auditor !== undefined || difference === undefined || !is_final) return undefined;
+    return divergenceCondition(this, difference.entry);
   }
 
   get condition(): Condition | undefined {
     if (this.#process === undefined) return undefined;
     const is_other = this.#role?.is_active === false;
     const { replay_to, consumer } = this;
+    const { status } = this.#process;
+    const skippable =
+      status.failing_entry === undefined ? undefined : this.cluster.describeSkippable?.(status.failing_entry);
     return (
       this.divergence_condition ??
       this.start_condition ??
+      this.auditor?.condition ??
       this.time_condition ??
-      progressCondition({ is_other, ...this.#process.status, replay_to, consumer })
+      progressCondition({ is_other, ...status, skippable, replay_to, consumer })
     );
   }
 
-  /** Set while the application waits for a snapshot that must replace its own files. */
+  /** Set while the application waits, because its own files must be replaced. */
   get start_condition(): Condition | undefined {
+    if (this.#starting_state.is_refused) return UNCHECKED_FILES;
     return this.#starting_state.is_waiting ? foreignFilesCondition(this.consumer, this.#offer) : undefined;
   }
 
@@ -506,7 +579,7 @@ export class ChildApplication extends Application {
   get summary(): AppSummary {
     const { version, standby, replay_to, condition } = this;
     if (this.#process === undefined) return { state: 'none', ...(version !== undefined && { version }) };
-    const differs_at = this.answers.difference?.entry;
+    const differs_at = this.answers.difference?.entry ?? this.auditor?.differs_at;
     const state_bytes = this.#starting_state.bytes;
     const about = { differs_at, state_bytes, version, standby: standby.run, replay_to, condition };
     return summaryOfProcess(this.#process.status, about);
@@ -523,6 +596,13 @@ export class ChildApplication extends Application {
     this.#starting_state.retry();
     this.#committer?.poll();
     this.#guardFiles();
+    this.#divergence?.reassess();
+  }
+
+  /** Call when a property of `auditor` has changed. */
+  reassess(): void {
+    this.#divergence?.reassess();
+    this.#process?.wake();
   }
 
   /**
@@ -594,21 +674,19 @@ export class ChildApplication extends Application {
     super.lead();
     this.#run();
     this.#process?.skipRestartDelay();
-    this.#divergence?.reassess();
     this.#batcher.now();
   }
 
   override follow(): void {
     super.follow();
-    this.#divergence?.reassess();
     this.#batcher.now();
     this.#run();
   }
 
   override wake(): void {
     const active_here = this.#role?.was_active === true ? this.version : undefined;
-    if (this.#role?.poll() === true || this.answers.verdict === 'changed') {
-      if (this.updateVersion()) this.#role?.poll();
+    if (this.#role?.poll() === true) {
+      if (this.updateVersion()) this.#role.poll();
       this.replaced_version = active_here;
       this.#run();
       this.#guardFiles();
@@ -637,7 +715,36 @@ export class ChildApplication extends Application {
 
   /** Any other state must not be saved, because it would reach other nodes. */
   get #has_active_state(): boolean {
-    return !this.is_standby && this.answers.difference === undefined;
+    return !this.is_standby && !this.#is_doubted;
+  }
+
+  get #is_doubted(): boolean {
+    return this.answers.difference !== undefined || this.auditor?.has_finding === true;
+  }
+
+  /** Whether the active version is connected, and could save a draft for an audit. Its state may be in doubt. */
+  get can_save_draft(): boolean {
+    const { state, saves = false, busy } = this.#process?.status ?? {};
+    const { active_version } = this.logged;
+    const is_named = active_version !== undefined && active_version.is_provisional !== true;
+    return state === 'connected' && saves && busy !== 'loading' && !this.is_standby && is_named;
+  }
+
+  /** The first entry that the application has not received; undefined if it is not connected. */
+  get next(): Entry | undefined {
+    return this.#process?.status.next;
+  }
+
+  /** The entry from which the current run has started. */
+  get start_entry(): Entry {
+    return this.first;
+  }
+
+  /** Saves the state before `entry` for an audit. The application must not have received that entry. */
+  async saveDraft(entry: Entry, file: string): Promise<DraftResult> {
+    const result = await this.#saveChecked({ entry, file, has_writes: true, discards_empty: true });
+    const { token, pause_ms, save_ms } = this.#saving;
+    return { ...result, token, pause_ms, save_ms };
   }
 
   /**
@@ -645,20 +752,18 @@ export class ChildApplication extends Application {
    * `stopBefore`. Resolves to the alarms and calls that are pending at that point. `has_writes`: those
    * entries include a client's request.
    */
-  save(
-    entry: Entry,
-    file: string,
-    has_writes = true,
-    discards_empty = false,
-  ): Promise<readonly PendingAction[]> {
+  save(entry: Entry, file: string, has_writes = true, discards_empty = false): Promise<SaveResult> {
     // The application may have restarted as another version since the caller checked `can_save`.
     if (!this.#has_active_state) {
       return Promise.reject(new Error('the application does not have the state of the active version'));
     }
-    const request = (path: string): Promise<readonly PendingAction[]> => this.#requestSave(entry, path);
-    const saves = (path: string): Promise<readonly PendingAction[]> =>
-      this.#snapshot_check?.save({ entry, file: path, has_writes, discards_empty }, () => request(path)) ??
-      request(path);
+    return this.#saveChecked({ entry, file, has_writes, discards_empty });
+  }
+
+  #saveChecked({ file, ...request }: SaveRequest): Promise<SaveResult> {
+    const send = (path: string): Promise<SaveResult> => this.#requestSave(request.entry, path);
+    const saves = (path: string): Promise<SaveResult> =>
+      this.#snapshot_check?.save({ ...request, file: path }, () => send(path)) ?? send(path);
     const { exchange } = this.options;
     return exchange === undefined ? saves(file) : exchange.receive(file, saves);
   }
@@ -668,7 +773,7 @@ export class ChildApplication extends Application {
     return this.#requestSave(this.#limit ?? this.#source?.committed() ?? entry(0), file);
   }
 
-  #requestSave(entry: Entry, file: string): Promise<readonly PendingAction[]> {
+  #requestSave(entry: Entry, file: string): Promise<SaveResult> {
     const saved = this.#process?.save(entry, file);
     this.#batcher.now();
     return saved ?? Promise.reject(new Error('this node runs no application'));
@@ -684,7 +789,7 @@ export class ChildApplication extends Application {
     return this.#process?.save_failure;
   }
 
-  /** Why the last snapshot was rejected or may be incomplete; undefined if nothing suggests that. */
+  /** Why the last snapshot was rejected as unfinished; undefined if it was not. */
   get snapshot_fault(): SnapshotFault | undefined {
     return this.#snapshot_check?.fault;
   }
@@ -723,6 +828,13 @@ export class ChildApplication extends Application {
     return this.#process?.status.busy === 'loading';
   }
 
+  /** Restarts the application from a snapshot, and keeps any later start from resuming its present state. */
+  rebuild(): void {
+    this.#starting_state.markDamaged();
+    this.#discardCheckpoints();
+    this.reload();
+  }
+
   /** Restarts the application from a snapshot, because its own state may be damaged. */
   discardState(): void {
     this.#starting_state.markDamaged();
@@ -746,7 +858,7 @@ export class ChildApplication extends Application {
     if (!this.consumer.has_repeatable_reads) return false;
     // Watches evaluate their reads without the core.
     if (read === undefined || reads.length > 1 || 'answered' in read) return false;
-    const value = this.answers.may_answer && !this.is_standby ? this.#reads.lookUp(index, read) : undefined;
+    const value = this.#may_serve ? this.#reads.lookUp(index, read) : undefined;
     if (value !== undefined) this.driver?.dispatch({ type: 'read-answered', ticket: read.ticket, value });
     return value !== undefined;
   }

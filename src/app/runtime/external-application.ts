@@ -2,9 +2,9 @@ import type { Condition } from '../../cluster/conditions/condition.js';
 import type { AppRead } from '../../core/types/effect.js';
 import type { Entry } from '../../core/types/ids.js';
 import type { InvalidResponse } from '../../core/types/invalid-response.js';
-import type { PendingAction } from '../../core/types/pending-action.js';
+import type { SaveResult } from '../../snapshots/save-result.js';
 import type { PendingActions } from '../stream/pending-actions.js';
-import { progressCondition, summaryOfConnection, type AppSummary } from './app-summary.js';
+import { progressCondition, summaryOfConnection, UNCHECKED_FILES, type AppSummary } from './app-summary.js';
 import { Application } from './application.js';
 
 /**
@@ -41,7 +41,7 @@ export class ExternalApplication extends Application {
 
   get condition(): Condition | undefined {
     const app = this.readers?.app;
-    if (app === undefined) return undefined;
+    if (app === undefined) return this.has_refused_files ? UNCHECKED_FILES : undefined;
     const { done, hanging: hanging_entry } = app;
     const { replay_to, consumer } = this;
     return (
@@ -63,7 +63,7 @@ export class ExternalApplication extends Application {
     this.readers?.read(this.readIndex(index), reads);
   }
 
-  save(): Promise<readonly PendingAction[]> {
+  save(): Promise<SaveResult> {
     return Promise.reject(new Error('this node runs no application'));
   }
 

@@ -111,18 +111,36 @@ function mayReplay({ files, offer }: StartInputs): boolean {
 
 /** Whether the files may replace a snapshot that this node lacks. */
 function mayUseFiles(inputs: StartInputs): boolean {
-  const { files, first, committed, is_named_or_exempt, offer, may_share_files } = inputs;
-  switch (files) {
+  switch (inputs.files) {
     case 'trusted':
       // A standby, which starts from the state of the active version.
       return true;
     case 'unknown':
-      // An earlier leader has written the shared files, and has failed before its first snapshot was copied. It
-      // named the version only after its application had found them empty (`has_unchecked_files`).
-      return may_share_files && is_named_or_exempt && offer === 'none' && first <= committed;
+      // That leader has failed before its first snapshot was copied.
+      return inputs.offer === 'none' && mayUseSharedFiles(inputs);
     case 'foreign':
       return false;
   }
+}
+
+/**
+ * Whether an application that cannot load snapshots may continue at `first`. The files of another version are its
+ * only state, so it is refused only those that may belong to another log (`is_unchecked`).
+ */
+export function mayResumeWithoutSave(
+  inputs: Pick<StartInputs, 'first' | 'files' | 'committed' | 'is_named_or_exempt' | 'may_share_files'>,
+  is_unchecked: boolean,
+): boolean {
+  return inputs.first === 0 || !is_unchecked || mayUseSharedFiles(inputs);
+}
+
+/**
+ * Whether an earlier leader of this new cluster has written the files. It named the version only after its
+ * application had found them empty (`has_unchecked_files`).
+ */
+function mayUseSharedFiles(inputs: Parameters<typeof mayResumeWithoutSave>[0]): boolean {
+  const { files, first, committed, is_named_or_exempt, may_share_files } = inputs;
+  return files === 'unknown' && may_share_files && is_named_or_exempt && first <= committed;
 }
 
 /**

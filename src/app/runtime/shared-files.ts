@@ -16,11 +16,18 @@
  *   warning for every standby.
  */
 import { readlink } from 'node:fs/promises';
+import { hasCode } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
-import { isAppending, openFilesOfAll, openFilesOfSession } from '../../process/open-files.js';
+import {
+  isAppending,
+  openFilesOfAll,
+  openFilesOfSession,
+  type WritableFile,
+} from '../../process/open-files.js';
 import { hasTag } from '../../process/process-tags.js';
-import { allProcesses } from '../../process/processes.js';
+import { allProcesses, processInfo } from '../../process/processes.js';
 import { APP_MARK } from './runner/app-run.js';
+import { EMPTY_DATABASE } from '../stream/committer.js';
 
 /** A check reads the descriptors of the standby and, if it has data files, the environment of all processes. */
 const CHECK_INTERVAL_MS = 2000;
@@ -35,18 +42,69 @@ const INCIDENTAL_FILE = /\.log$|^\/var\/(cache|log)\/|\/\.cache\//;
  * visible. A log is open only for writing or in append mode, or has a typical name. Reference data has not
  * been modified after `since_ms`.
  */
-export async function findSharedFile(pid: number, since_ms: number): Promise<string | undefined> {
+export async function findSharedFile(
+  pid: number,
+  since_ms: number,
+  isOfNode = (_other: number): boolean => true,
+): Promise<string | undefined> {
   const { pids = [], files = [] } = (await openFilesOfSession(pid)) ?? {};
   const data_files = files.filter(({ is_readable, modified_ms }) => is_readable && modified_ms >= since_ms);
   if (data_files.length === 0) return undefined;
-  for (const other of allProcesses().filter((one) => !pids.includes(one) && hasTag(one, APP_MARK))) {
+  for (const other of otherApplications(pids).filter(isOfNode)) {
     const theirs = (await openFilesOfAll([other]))?.files ?? [];
     for (const shared of data_files.filter(({ id }) => theirs.some((file) => file.id === id))) {
-      const path = await readlink(shared.link);
-      if (!INCIDENTAL_FILE.test(path) && !(await isAppending(shared))) return path;
+      const path = await dataPathOf(shared);
+      if (path !== undefined) return path;
     }
   }
   return undefined;
+}
+
+/** Undefined for a log or a cache, and for a file that has been closed meanwhile. */
+async function dataPathOf(file: WritableFile): Promise<string | undefined> {
+  try {
+    const path = await readlink(file.link);
+    return INCIDENTAL_FILE.test(path) || (await isAppending(file)) ? undefined : path;
+  } catch (error) {
+    if (hasCode(error, 'ENOENT') || hasCode(error, 'ESRCH')) return undefined;
+    throw error;
+  }
+}
+
+function otherApplications(own: readonly number[]): number[] {
+  return allProcesses().filter((one) => !own.includes(one) && hasTag(one, APP_MARK));
+}
+
+/**
+ * Why a test must send nothing to the application `pid`, which this process has started: it would change the state
+ * of a node's application. `has_database`: it has presented a token or requested a later entry than 0. If it holds no
+ * file open then, it opens one for each request, and only the working directory can reveal the conflict.
+ */
+export async function whyFilesAreLive(pid: number, has_database: boolean): Promise<string | undefined> {
+  const remedy = 'and a test would change its data. Use a copy of the application, with its own files';
+  const isOfNode = (other: number): boolean =>
+    processInfo(processInfo(other)?.session ?? other)?.parent !== process.pid;
+  const shared = await findSharedFile(pid, 0, isOfNode);
+  if (shared !== undefined) return `${shared} is in use by a node's application, ${remedy}`;
+  const { pids = [], files = [] } = (await openFilesOfSession(pid)) ?? {};
+  if (!has_database || files.some(({ is_readable }) => is_readable)) return undefined;
+  const directoriesOf = (all: readonly number[]): Promise<(string | undefined)[]> =>
+    Promise.all(all.map((one) => readlink(`/proc/${one}/cwd`).catch(() => undefined)));
+  const live = await directoriesOf(otherApplications(pids).filter(isOfNode));
+  const directory = (await directoriesOf(pids)).find((own) => own !== undefined && live.includes(own));
+  return directory && `a node's application runs in ${directory}, ${remedy}`;
+}
+
+/**
+ * Why a test must send nothing to an application that starts with this entry or token. The database may be that of a
+ * stopped node, and its contents would also falsify the result.
+ */
+export function whyDatabaseIsUsed(first: number, token = EMPTY_DATABASE): string | undefined {
+  if (first === 0 && token === EMPTY_DATABASE) return undefined;
+  return (
+    "the application's database is not empty, and a test would change it. It may belong to a stopped node, or be " +
+    'left from an earlier test. Use a copy of the application without a database'
+  );
 }
 
 export interface SharedFileGuardOptions {

@@ -2,24 +2,20 @@
  * Keeps an unfinished snapshot of the application from replacing the log (spec.md, "Unfinished snapshots").
  *
  * Normally the application has closed the file when it acknowledges `save`, and the snapshot is accepted. If
- * it has not, the end of its state may still be in a buffer. From outside, such a file looks like one that
- * was flushed and left open: C's stdio and Perl write whole blocks, but Python writes any number of bytes.
- * They write a buffer when its handle is reused, or at a normal exit, though not on SIGTERM. So the node tests
- * the application once: it requests another file, closes the connection, lets the process exit, and looks at
- * the first file again.
+ * it has not, the end of its state may still be in a buffer, and from outside such a file looks like one that
+ * was flushed and left open. An empty file is what remains if the whole state was in that buffer.
  *
- *     the file changes in that test, or the previous snapshot has changed     reject this and all later ones
- *     the file is open and empty, although clients have written               reject this one
- *     the file is open, and an earlier snapshot could not be loaded           reject this one
- *     the file is open, or it is empty although clients have written          accept it, and report the doubt
+ *     the file is open, or it is empty although clients have written     reject this one
+ *     the previous snapshot has grown                                    reject this and all later ones
+ *     the file changes in a test                                         the same
  *
- * Doubt remains because an empty state is legal, and because some runtimes discard their buffers at exit. Go
- * and Java always do, and Python does if a reference cycle holds the file.
+ * The test is for an application whose descriptors `/proc` does not show. Most runtimes write a buffer when its
+ * handle is reused, or at a normal exit, though not on SIGTERM. So the node requests another file once, closes
+ * the connection, lets the process exit, and looks at the first file again.
  *
  * Invariants:
  *
- * - A file counts as closed only if `/proc` shows that. Otherwise the application is tested as if it were
- *   open.
+ * - A file counts as closed only if `/proc` shows that. Otherwise the application is tested.
  * - The log is compacted up to a snapshot when the next one is complete, so the previous snapshot is checked
  *   before the next is accepted.
  * - The test never replaces a correct state in memory by one from the file in question.
@@ -45,14 +41,9 @@ const TEST_FILE = 'test.app';
 
 /** The faults of snapshots. Nodes exchange the names in their reports. A text follows "the application". */
 export const SNAPSHOT_FAULTS = {
-  changed: { is_rejected: true, text: 'changed a snapshot file after it had acknowledged the save' },
-  'open-empty': { is_rejected: true, text: 'acknowledged a save while the file was still open and empty' },
-  'open-unloadable': {
-    is_rejected: true,
-    text: 'acknowledged a save while the file was still open, and could not load an earlier snapshot',
-  },
-  open: { is_rejected: false, text: 'acknowledged a save while the file was still open' },
-  empty: { is_rejected: false, text: 'saved an empty snapshot although it had received requests' },
+  changed: 'changed a snapshot file after it had acknowledged the save',
+  open: 'acknowledged a save while the file was still open',
+  empty: 'saved an empty snapshot although it had received requests',
 } as const;
 
 export type SnapshotFault = keyof typeof SNAPSHOT_FAULTS;
@@ -105,27 +96,13 @@ interface Findings {
   readonly version: string | undefined;
   /** Whether a file has remained the same in a test. */
   is_tested: boolean;
-  /** The entry of the last snapshot that it failed to load. */
-  unloaded: Entry | undefined;
-  /** Whether it had to start from an earlier state instead. */
-  has_fallen_back: boolean;
   /** The fault of the last snapshot. */
   fault: SnapshotFault | undefined;
-  /** The last inspected file, if it was open. */
-  open_file: BigIntStats | undefined;
   /** The last completed snapshot. */
-  previous: CompletedFile | undefined;
+  previous: SavedFile | undefined;
 }
 
-interface CompletedFile extends SavedFile {
-  /** The file at its inspection, if it was open. */
-  readonly open_file: BigIntStats | undefined;
-}
-
-export type SnapshotChecker = Pick<
-  SnapshotCheck,
-  'fault' | 'save' | 'onSaved' | 'onLoadFailed' | 'onAttached'
->;
+export type SnapshotChecker = Pick<SnapshotCheck, 'fault' | 'save' | 'onSaved'>;
 
 export class SnapshotCheck {
   #known: Findings | undefined;
@@ -142,10 +119,7 @@ export class SnapshotCheck {
       this.#known = {
         version,
         is_tested: false,
-        unloaded: undefined,
-        has_fallen_back: false,
         fault: undefined,
-        open_file: undefined,
         previous: undefined,
       };
     }
@@ -157,8 +131,8 @@ export class SnapshotCheck {
   }
 
   /**
-   * Calls `saves` at once, which lets the application write the file, and rejects if there is evidence that
-   * the result is unfinished.
+   * Calls `saves` at once, which lets the application write the file, and rejects if the result may be
+   * unfinished.
    */
   async save<Result>(request: SaveRequest, saves: () => Promise<Result>): Promise<Result> {
     const findings = this.#findings;
@@ -167,31 +141,14 @@ export class SnapshotCheck {
     const result = await saves();
     const fault = await this.#inspect(findings, request, pid);
     if (fault === 'empty' && request.discards_empty === true) return result;
-    const is_new = fault !== findings.fault;
     findings.fault = fault;
-    if (fault === undefined) return result;
-    const { is_rejected, text } = SNAPSHOT_FAULTS[fault];
-    if (is_rejected) throw rejection(fault);
-    const warning = `the application ${text}, so its state may be incomplete. ${snapshotRemedy(fault)}`;
-    if (is_new) this.log('warn', 'snapshot-doubtful', warning);
+    if (fault !== undefined) throw rejection(fault);
     return result;
   }
 
   /** Call when the snapshot of the last `save` is complete, with its final path and size. */
   onSaved(saved: SavedFile): void {
-    const findings = this.#findings;
-    findings.previous = { ...saved, open_file: findings.open_file };
-  }
-
-  onLoadFailed(entry: Entry): void {
-    this.#findings.unloaded = entry;
-  }
-
-  /** Call when a run starts from the state at entry `first`. */
-  onAttached(first: Entry): void {
-    const findings = this.#findings;
-    if (first < (findings.unloaded ?? 0)) findings.has_fallen_back = true;
-    findings.unloaded = undefined;
+    this.#findings.previous = saved;
   }
 
   async #inspect(
@@ -200,22 +157,19 @@ export class SnapshotCheck {
     pid: number | undefined,
   ): Promise<SnapshotFault | undefined> {
     const { file, has_writes } = request;
-    if (findings.previous !== undefined && (await hasChanged(findings.previous))) return 'changed';
+    if (findings.previous !== undefined && (await hasGrown(findings.previous))) return 'changed';
     const access = await this.#access(file, pid, findings.is_tested);
     const before = await stat(file, { bigint: true });
-    findings.open_file = access === 'open' ? before : undefined;
     const is_empty = before.size === 0n;
     if (access !== 'closed' && this.app.pid !== pid) {
       throw new Error('the application exited, and may not have closed the file');
     }
-    if (access === 'open' && is_empty && has_writes) return 'open-empty';
-    if (access === 'open' && findings.has_fallen_back) return 'open-unloadable';
-    if (access !== 'closed' && !findings.is_tested && (await this.app.mayRestart())) {
-      if (await this.#changesInTest(request, before, access)) return 'changed';
+    if (access === 'open') return 'open';
+    if (access === 'unknown' && !findings.is_tested && (await this.app.mayRestart())) {
+      if (await this.#changesInTest(request, before)) return 'changed';
       // An application that has not written anything yet has passed no test.
       findings.is_tested = has_writes || !is_empty;
     }
-    if (access === 'open') return 'open';
     return is_empty && has_writes ? 'empty' : undefined;
   }
 
@@ -228,13 +182,9 @@ export class SnapshotCheck {
     return later === 'unknown' ? access : later;
   }
 
-  async #changesInTest(
-    { entry, file }: SaveRequest,
-    before: BigIntStats,
-    access: FileAccess,
-  ): Promise<boolean> {
-    const cause = access === 'open' ? 'has not closed' : 'may not have closed';
-    const text = `the application ${cause} its snapshot file; restarting it once to test whether the file is complete`;
+  async #changesInTest({ entry, file }: SaveRequest, before: BigIntStats): Promise<boolean> {
+    const text =
+      'the application may not have closed its snapshot file; restarting it once to test whether the file is complete';
     this.log('info', 'snapshot-test', text);
     const second = join(dirname(file), TEST_FILE);
     await rm(second, { force: true });
@@ -251,7 +201,7 @@ export class SnapshotCheck {
 
 function rejection(fault: SnapshotFault): Error {
   return new Error(
-    `the application ${SNAPSHOT_FAULTS[fault].text}, so the log is retained. ${snapshotRemedy(fault)}`,
+    `the application ${SNAPSHOT_FAULTS[fault]}, so the log is retained. ${snapshotRemedy(fault)}`,
   );
 }
 
@@ -259,13 +209,11 @@ function rejection(fault: SnapshotFault): Error {
  * Whether the application has written to a completed snapshot. If a closed file is overwritten without
  * growing, that is damage from another source, which its checksums detect.
  */
-async function hasChanged({ app_file, app_bytes, open_file }: CompletedFile): Promise<boolean> {
+async function hasGrown({ app_file, app_bytes }: SavedFile): Promise<boolean> {
   const now = await stat(app_file, { bigint: true }).catch((error: unknown) => {
     if (hasCode(error, 'ENOENT')) return undefined;
     throw error;
   });
   // A snapshot that has been removed or quarantined no longer replaces any entry.
-  if (now === undefined) return false;
-  if (now.size > app_bytes) return true;
-  return open_file !== undefined && fileId(open_file) === fileId(now) && open_file.mtimeNs !== now.mtimeNs;
+  return now !== undefined && now.size > app_bytes;
 }

@@ -18,6 +18,7 @@ import {
   decideEmptyStart,
   decideResume,
   decideStart,
+  mayResumeWithoutSave,
   type StartDecision,
   type StartInputs,
 } from './resume.js';
@@ -29,6 +30,8 @@ export interface StartingStateOptions {
   /** They are deleted before a snapshot is selected. */
   readonly checkpoints?: Pick<CheckpointStore, 'discard'> | undefined;
   readonly role: () => Pick<AppRole, 'is_active' | 'mayBeginWith'>;
+  /** See `Auditor.base`. */
+  readonly base?: () => Entry | undefined;
   /** The inputs of `decideStart` that concern the node. */
   readonly situation: () => Omit<StartInputs, 'first' | 'is_damaged' | 'is_active' | 'may_begin'>;
 }
@@ -43,6 +46,8 @@ export class StartingState {
   /** Identifies the latest call of `choose`; undefined once its process has gone. */
   #request: object | undefined;
   #is_compacted = false;
+  /** Like `#retry`, for an application that cannot load a snapshot. */
+  #refusal: Latch | undefined;
   /** The size of the last chosen snapshot. */
   bytes = 0;
 
@@ -53,6 +58,11 @@ export class StartingState {
   /** Whether an application is connected, and waits for a snapshot that must replace its own files. */
   get is_waiting(): boolean {
     return this.#retry !== undefined;
+  }
+
+  /** Whether an application without snapshots is connected, and must not continue from its own files. */
+  get is_refused(): boolean {
+    return this.#refusal !== undefined;
   }
 
   /** Whether the application cannot start without a snapshot, and this node has no usable one. */
@@ -92,6 +102,7 @@ export class StartingState {
   /** Repeats the decision for an application that waits for a snapshot. */
   retry(): void {
     this.#retry?.open();
+    this.#refusal?.open();
   }
 
   /** Call when the process has gone, to end its wait. */
@@ -99,6 +110,7 @@ export class StartingState {
     this.#request = undefined;
     this.retry();
     this.#retry = undefined;
+    this.#refusal = undefined;
   }
 
   /**
@@ -121,6 +133,18 @@ export class StartingState {
   chooseAt(checkpoint: () => Entry | undefined): Promise<Chosen> {
     const first = checkpoint() ?? entry(0);
     return this.#choose(first, () => decideResume(this.#inputs(first), checkpoint()));
+  }
+
+  /** Resolves when an application that cannot load snapshots may continue at `first`. */
+  async admit(first: Entry, isUnchecked: () => boolean): Promise<void> {
+    const request = {};
+    this.#request = request;
+    while (!mayResumeWithoutSave({ ...this.#options.situation(), first }, isUnchecked())) {
+      this.#refusal = new Latch();
+      await this.#refusal.passed();
+      if (this.#request !== request) throw new Error('the application has disconnected');
+    }
+    this.#refusal = undefined;
   }
 
   async #choose(first: Entry, decide: () => StartDecision): Promise<Chosen> {
@@ -154,6 +178,9 @@ export class StartingState {
     const { states, checkpoints, situation } = this.#options;
     if (checkpoints !== undefined) await checkpoints.discard();
     const role = this.#options.role();
+    const base = this.#options.base?.();
+    const preferred = base === undefined ? undefined : await states?.choose((at) => at === base);
+    if (preferred !== undefined && role.mayBeginWith(preferred.entry)) return preferred;
     const avoided = this.#avoided;
     if (avoided !== undefined) {
       const other = await states?.choose((at) => at !== avoided && role.mayBeginWith(at), role.is_active);

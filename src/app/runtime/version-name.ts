@@ -1,5 +1,3 @@
-import { baseVersion, changedVersion } from '../../core/types/app-version.js';
-
 export interface VersionNameInputs {
   /** The version from `--app-version` or from the program's files; undefined if unknown. */
   readonly version: string | undefined;
@@ -7,22 +5,20 @@ export interface VersionNameInputs {
   readonly alias: string | undefined;
   /** The active version according to the log. */
   readonly active: string | undefined;
-  /** The active version whose responses the program did not reproduce, if any. */
-  readonly diverged_from: string | undefined;
+}
+
+/** Releases up to 1.1.0 appended this to the name of a program whose responses had changed. Logs still have it. */
+const CHANGED_SUFFIX = /\+changed\.\d+$/;
+
+function baseVersion(version: string): string {
+  return version.replace(CHANGED_SUFFIX, '');
 }
 
 /**
- * Returns the name under which a node runs its program (spec.md, "Application versions"). A program with the
- * name of the active version is assumed to be that version until it diverges. From then on it is the
- * successor of that version, under the same name on every node.
+ * Returns the name under which a node runs its program (spec.md, "Application versions"). That is its own, unless
+ * the log has an earlier release's name for the same program.
  */
-export function versionName({
-  version,
-  alias,
-  active,
-  diverged_from,
-}: VersionNameInputs): string | undefined {
+export function versionName({ version, alias, active }: VersionNameInputs): string | undefined {
   if (version === undefined || active === undefined) return version;
-  if (![baseVersion(version), alias].includes(baseVersion(active))) return version;
-  return diverged_from === active ? changedVersion(active) : active;
+  return [baseVersion(version), alias].includes(baseVersion(active)) ? active : version;
 }

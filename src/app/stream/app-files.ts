@@ -2,6 +2,7 @@ import { NO_REQUEST } from '../../core/types/decree.js';
 import type { Entry } from '../../core/types/ids.js';
 import { MessageType, type AppResponse, type LogResponse } from '../../core/types/message.js';
 import type { PendingAction } from '../../core/types/pending-action.js';
+import type { SaveResult } from '../../snapshots/save-result.js';
 import { textOf } from '../../core/types/value.js';
 import type { LoadFile } from '../../snapshots/load-file.js';
 
@@ -19,7 +20,7 @@ interface Save {
   stage: 'due' | 'sent' | 'background';
   /** Alarms and calls pending at `entry`. */
   open: readonly PendingAction[];
-  resolve(open: readonly PendingAction[]): void;
+  resolve(result: SaveResult): void;
   reject(error: Error): void;
 }
 
@@ -55,7 +56,7 @@ export class AppFiles {
    * Requests a snapshot once all entries below `entry` have been sent. Resolves with the actions pending at
    * that point; rejects if the snapshot is not written.
    */
-  save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
+  save(entry: Entry, file: string): Promise<SaveResult> {
     if (this.#save !== undefined) {
       return Promise.reject(new Error('the application is already saving a snapshot'));
     }
@@ -89,7 +90,7 @@ export class AppFiles {
    * Handles the response to a save or load; a non-empty value is an error. Returns a problem to report, if
    * any, which completes the sentence "the application …".
    */
-  answered({ save: saved, load: loaded, value }: AppResponse): string | undefined {
+  answered({ save: saved, load: loaded, value, digest }: AppResponse): string | undefined {
     const reason = textOf(value);
     const save = this.#save;
     if (saved !== undefined) {
@@ -98,7 +99,7 @@ export class AppFiles {
       }
       this.#save = undefined;
       this.onBusy(false);
-      if (reason === '') save.resolve(save.open);
+      if (reason === '') save.resolve({ open: save.open, ...(digest !== undefined && { digest }) });
       else save.reject(new SaveError(reason));
       return undefined;
     }

@@ -14,10 +14,11 @@
  * - A connection has at most one stream. Streams advance independently, so a slow reader delays no other.
  * - Every `onAttached` is followed by one `onDetached` before the next application registers.
  */
+import { describeError } from '../../common/errors.js';
 import type { AppRead } from '../../core/types/effect.js';
 import type { ConnectionId, Entry } from '../../core/types/ids.js';
 import { MessageType, type AppResponse, type ClientApp } from '../../core/types/message.js';
-import type { PendingAction } from '../../core/types/pending-action.js';
+import type { SaveResult } from '../../snapshots/save-result.js';
 import type { LoadFile } from '../../snapshots/load-file.js';
 import type { AppSource, Suspects } from './app-stream.js';
 import type { ClientRefusal } from '../../net/clients/client-connection.js';
@@ -53,6 +54,10 @@ export interface LogReadersOptions {
    * snapshot, it receives the log from there.
    */
   readonly state?: ((first: Entry) => Promise<LoadFile | undefined>) | undefined;
+  /** Resolves when an application that cannot load snapshots may continue at an entry other than 0. */
+  readonly admitFiles?: ((first: Entry) => Promise<void>) | undefined;
+  /** Why an application that the node has not started must not continue at this entry, if that is the case. */
+  readonly whyRefused?: ((first: Entry) => string | undefined) | undefined;
   /** Like `state`, for an application that presents the token in its database. */
   readonly resume?: ((token: string, has_time: boolean) => Promise<Resumption>) | undefined;
   /** Returns a promise that a new application must wait for, if any. */
@@ -126,7 +131,7 @@ export class LogReaders {
    * Requests a snapshot covering all entries below `entry`. Resolves with the actions pending at that point;
    * rejects if the snapshot is not written.
    */
-  save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
+  save(entry: Entry, file: string): Promise<SaveResult> {
     if (this.#app === undefined) return Promise.reject(new Error('no application is connected'));
     const saved = this.#app.files.save(entry, file);
     this.#wakeReader(this.#app.id);
@@ -195,7 +200,7 @@ export class LogReaders {
     if (message.request.noset && (message.snapshot === NEWEST_SNAPSHOT || message.objects !== undefined)) {
       return this.#sendSnapshot(connection, message);
     }
-    const is_reader = message.request.noset || connection.may_be_app === false;
+    const is_reader = message.request.noset;
     const is_free = this.#app === undefined && this.#choosing === undefined;
     const may_answer = !is_reader && is_free && this.#options.mayRegister();
     const until = may_answer ? this.#options.until?.() : undefined;
@@ -205,14 +210,18 @@ export class LogReaders {
   }
 
   #openApplication(connection: ReaderConnection, message: ClientApp): void {
-    const { state, resume } = this.#options;
+    const { state, admitFiles, resume, whyRefused } = this.#options;
     const { entry: first, resume: token, saves = false, later = false } = message;
-    if (token !== undefined) {
+    const refusal = whyRefused?.(first);
+    if (refusal !== undefined) this.#refuseStart(connection, message, refusal);
+    else if (token !== undefined) {
       if (resume === undefined || !saves || first > 0) this.#refuseStart(connection, message, INVALID_RESUME);
       else void this.#choose(connection, message, () => resume(token, later));
     } else if (later && first > 0) this.#refuseStart(connection, message, LATER_WITH_ENTRY);
     else if (saves && state !== undefined) {
       void this.#choose(connection, message, async () => ({ state: await state(first) }));
+    } else if (first > 0 && admitFiles !== undefined) {
+      void this.#choose(connection, message, () => admitFiles(first).then(() => ({})));
     } else this.#begin(connection, message, true);
   }
 
@@ -224,7 +233,7 @@ export class LogReaders {
     this.#open(connection, message);
   }
 
-  /** Starts an application that can load a snapshot. */
+  /** Starts an application whose initial state the node has to choose or to check. */
   async #choose(
     connection: ReaderConnection,
     message: ClientApp,
@@ -236,7 +245,7 @@ export class LogReaders {
       if (this.#choosing === connection.id) this.#begin(connection, message, true, start);
     } catch (error) {
       if (this.#choosing !== connection.id) return;
-      const text = `could not be given its initial snapshot: ${error instanceof Error ? error.message : String(error)}`;
+      const text = `could not be given its initial snapshot: ${describeError(error)}`;
       this.#options.callbacks.onProblem({
         kind: 'state-file',
         text: `${this.#subject} ${text}`,
@@ -322,7 +331,7 @@ export class LogReaders {
         snapshot?.release?.();
         this.#refuse(connection, message);
       },
-      (error: unknown) => onFailed(error instanceof Error ? error.message : String(error)),
+      (error: unknown) => onFailed(describeError(error)),
     );
   }
 

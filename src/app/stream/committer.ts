@@ -31,8 +31,11 @@ import type { AppStream } from './app-stream.js';
 /** The token of a database that has executed no entry. */
 export const EMPTY_DATABASE = 'new';
 
-/** The token of a commit from which the application cannot resume. */
-export const NO_CHECKPOINT = 'none';
+/**
+ * The token of a commit from which the application cannot resume. A fingerprint omits the rows that contain the
+ * token, so it must not be a text that an application would store.
+ */
+export const NO_CHECKPOINT = 'paxosd-no-checkpoint';
 
 /** Completes "the application …". */
 export const UNREQUESTED_COMMIT = 'acknowledged a commit that was not requested';
@@ -157,6 +160,11 @@ export class Committer {
   /** The entry of the commit whose acknowledgement is outstanding, if any. */
   get pending(): Entry | undefined {
     return this.#stage.name === 'sent' ? this.#stage.commit.entry : undefined;
+  }
+
+  /** The token of the last commit that the application has acknowledged. */
+  get token(): string | undefined {
+    return this.#last?.token;
   }
 
   /** A read must not precede the first commit, and must not be blamed for a slow one. */

@@ -14,6 +14,7 @@
  * - At most one batch is read ahead, and nothing is sent while the connection's buffer is full, so a stalled
  *   reader costs only that batch.
  */
+import { describeError } from '../../common/errors.js';
 import { isNoOp } from '../../core/types/decree.js';
 import { entry as toEntry, type Entry } from '../../core/types/ids.js';
 import { MessageType, type LogResponse } from '../../core/types/message.js';
@@ -215,7 +216,7 @@ export class LogStream {
         : source.read(first, limit).then((batch) => () => this.#onBatch(batch.slice(0, entries)));
     reading.then(
       (onRead) => onRead(),
-      (error: unknown) => this.#fail(error instanceof Error ? error.message : String(error)),
+      (error: unknown) => this.#fail(describeError(error)),
     );
   }
 

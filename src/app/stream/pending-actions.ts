@@ -163,18 +163,32 @@ export class PendingActions {
       this.#close(this.#alarms.get(value));
       if (at_ms === 0) continue;
       const key = keyOf(entry, '', value);
-      keys.push(key);
+      keys.push(key, ...this.#vacate(entry, key, value));
       this.#add({ key, value, at_ms });
     }
     const before = this.#calls.size;
     for (const { name, value, until_ms } of requested.call ?? []) {
       const key = keyOf(entry, name, value);
-      keys.push(key);
+      keys.push(key, ...this.#vacate(entry, key, value));
       this.#close(key);
       this.#add({ key, value, name, ...(until_ms !== undefined && { until_ms }) });
     }
     const pending_calls = this.#calls.size - before;
     if (pending_calls > 0) this.#responses.set(entry, { keys: new Set(keys), pending_calls });
+  }
+
+  /**
+   * Moves an action with another value away from `key`, and returns its new key. The hash sees every lone surrogate
+   * as U+FFFD, so distinct values can collide. The later action gets the key, because existing logs refer to it so.
+   */
+  #vacate(entry: Entry, key: string, value: string): string[] {
+    const other = this.#open.get(key);
+    if (other === undefined || other.value === value) return [];
+    const moved = keyOf(entry, `\0${isAlarm(other) ? '' : other.name}`, JSON.stringify(other.value));
+    this.#close(key);
+    this.#close(moved);
+    this.#add({ ...other, key: moved });
+    return [moved];
   }
 
   /**

@@ -109,6 +109,8 @@ export class RegisteredApp {
   #fault: string | undefined;
   /** Unlike `#fault`, this outlasts the responses to other requests. */
   #invalid: InvalidResponse | undefined;
+  /** The last response whose alarms and calls were discarded. No later message clears it. */
+  #discarded: InvalidResponse | undefined;
 
   constructor(options: RegisteredAppOptions) {
     const { message, state, source, callbacks, suspects, committer } = options;
@@ -157,6 +159,7 @@ export class RegisteredApp {
     const { next, first_unanswered: done = next, unanswered } = this.#bookkeeping;
     const saves = this.#options.message.saves === true && { saves: { busy: this.files.busy } };
     const { hanging, wait } = this.#watch;
+    const invalid = this.#invalid ?? this.#discarded;
     const state = {
       id: this.id,
       next,
@@ -164,7 +167,7 @@ export class RegisteredApp {
       unanswered,
       ...(wait && { wait }),
       ...saves,
-      ...(this.#invalid && { invalid: this.#invalid }),
+      ...(invalid && { invalid }),
     };
     return hanging === undefined ? state : { ...state, hanging: hanging.entry };
   }
@@ -225,6 +228,7 @@ export class RegisteredApp {
       if (code === 'line-too-long') this.#answerTooLarge(entry);
       else this.#options.callbacks.onAnswerTooLarge(entry);
       if (code === 'line-too-long' && this.pending_actions.is_enabled) {
+        this.#noteDiscarded(entry);
         this.#reportIgnoredActions(
           { entry },
           'together with the response they exceed the line limit; ' +
@@ -273,6 +277,7 @@ export class RegisteredApp {
     else if (result.verdict === 'refused') {
       // The entry was executed but has no response, identically on every node.
       callbacks.onAnswerTooLarge(entry);
+      this.#noteDiscarded(entry);
       const text = `${result.text}; the response is discarded with all its alarms and calls`;
       callbacks.onProblem({ kind: 'refused', text, entry });
     } else {
@@ -300,8 +305,20 @@ export class RegisteredApp {
     if (this.#time?.mayCall(message.entry) === false) return 0;
     if (repeatsCall(message)) this.#reportRepeatedCall(message);
     if (this.pending_actions.is_enabled) return digestOfActions(message);
+    this.#noteDiscarded(message.entry);
     this.#reportIgnoredActions(message, 'the application did not set "later" in its ClientApp');
     return 0;
+  }
+
+  /**
+   * Makes the loss a problem in the status. The calls cannot be reported to the application as `unknown`, because a
+   * replay of an existing log must schedule the same actions as before.
+   */
+  #noteDiscarded(entry: Entry): void {
+    this.#discarded = {
+      entry,
+      reason: "any alarms and calls in it were discarded; the node's log has the cause",
+    };
   }
 
   #reportRepeatedCall({ entry }: AppResponse): void {

@@ -32,9 +32,6 @@ import {
   type View,
 } from './state.js';
 
-/** A leader of an earlier release names no version while the voters report different ones. */
-const FIRST_NAMING_RELEASE = '1.1.0';
-
 /** Clients wait during an attempt, so a failed one is repeated rarely. */
 const RETRY_MS = 60_000;
 
@@ -42,7 +39,7 @@ export interface NamingInputs {
   /** The local version; undefined if it is unknown. */
   readonly version: string | undefined;
   /** The last report of the leader; undefined if this node leads, or no leader is reachable. */
-  readonly leader: Pick<PeerState, 'release' | 'version'> | undefined;
+  readonly leader: Pick<PeerState, 'version'> | undefined;
   /** Whether a reachable member cannot read the entry that would name a version. */
   readonly is_unsupported: boolean;
 }
@@ -53,12 +50,7 @@ export interface NamingInputs {
  */
 export function awaitsName({ version, leader, is_unsupported }: NamingInputs): boolean {
   if (version === undefined || is_unsupported) return false;
-  return leader === undefined || (namesOwnVersion(leader.release) && leader.version !== undefined);
-}
-
-/** Whether a leader of this release names its version, whatever the other members run. */
-export function namesOwnVersion(release = ''): boolean {
-  return release.localeCompare(FIRST_NAMING_RELEASE, 'en', { numeric: true }) >= 0;
+  return leader === undefined || leader.version !== undefined;
 }
 
 /** The entry that this leader proposes now to name the first version, if any. */

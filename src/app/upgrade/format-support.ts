@@ -6,8 +6,8 @@ type Reports = Pick<Peers, 'peerState' | 'whyNotAll'>;
 
 /**
  * Whether every reachable member can read the entry that names the first version. Requests wait for that entry,
- * so it cannot wait for an absent member. If that one runs the first release, it skips the entry, and the others
- * treat it as a downgraded member (spec.md, "Downgraded members").
+ * so it cannot wait for an absent member. If that one is a basic member, it skips the entry
+ * (spec.md, "Basic members").
  */
 export function canNameVersion(peers: Reports): boolean {
   return peers.whyNotAll(FORMAT, (peer) => !peers.peerState(peer).is_present) === undefined;

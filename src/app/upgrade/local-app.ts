@@ -8,7 +8,7 @@ import type { Application } from '../runtime/application.js';
 import type { Crash, LocalApp, SaveAbility } from './state.js';
 
 /** A snapshot up to this size is saved within milliseconds. */
-const SMALL_STATE_BYTES = 4 * 1024 * 1024;
+export const SMALL_STATE_BYTES = 4 * 1024 * 1024;
 
 export type InspectedApp = Pick<
   Application,

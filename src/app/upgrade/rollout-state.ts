@@ -55,6 +55,8 @@ export interface RolloutInputs {
   readonly startup: string | undefined;
   /** An entry that crashed this version, although the active version executed it. */
   readonly crashed_at: Entry | undefined;
+  /** Whether a response of this version has differed on any node, and the operator has not accepted that. */
+  readonly awaits_acceptance: boolean;
   /** Whether the leader has announced a cutover to this version. */
   readonly is_announced: boolean;
   /** Why the leader's last cutover failed, if it did. */
@@ -87,10 +89,29 @@ export function rolloutState(inputs: RolloutInputs): RolloutState {
       ? (version ?? active_version) === active_version
       : is_here && !is_ineligible && version === active_version,
   );
-  if (!has_active) return startupState(inputs) ?? withoutActiveVersion(inputs);
+  if (!has_active) {
+    const state = startupState(inputs) ?? withoutActiveVersion(inputs);
+    // An acceptance would not end a crash or a mismatch.
+    const has_other_cause = inputs.failure !== undefined || firstMismatch(inputs.run) !== undefined;
+    return inputs.awaits_acceptance && !has_other_cause ? awaitingAcceptance(inputs) : state;
+  }
   const veto = whyVetoed(inputs);
   if (veto !== undefined) return { ...blocked(veto), is_veto: true };
+  // The version that a cutover has just replaced is about to be stopped, and cannot return without a majority.
+  const is_leaving = inputs.is_replaced && !hasMajority(inputs);
+  if (inputs.awaits_acceptance && !is_leaving && inputs.failure === undefined) {
+    return awaitingAcceptance(inputs);
+  }
   return startupState(inputs) ?? besideActiveVersion(inputs);
+}
+
+function awaitingAcceptance({ version, active_version, command }: RolloutInputs): RolloutState {
+  const words = `accept-version ${version}`;
+  const text =
+    `its responses differ from those of version ${active_version}; see "paxosd members". Fix it, or return to ` +
+    'that version. If the differences are intended, accept them';
+  const suggestion = { text, command: words };
+  return { ...blocked(`${text}: ${command(words)}`), suggestion, is_veto: true, awaits_acceptance: true };
 }
 
 const AWAITING_REPORTS: Rollout = {

@@ -1,10 +1,13 @@
 import { hasExecuted } from '../../core/clients/responses.js';
-import { isMarkedSkipped } from '../../core/safety/learner.js';
+import { chosenDecree, isMarkedSkipped } from '../../core/safety/learner.js';
 import type { AgentState } from '../../core/state/state.js';
 import { VERSIONS_FORMAT } from '../../core/types/configuration.js';
+import type { Decree } from '../../core/types/decree.js';
 import type { Event } from '../../core/types/event.js';
 import { idOfAgent, type AgentIndex, type Entry } from '../../core/types/ids.js';
 import { indexOf } from '../../core/types/membership.js';
+import { entryOfKey } from '../../core/types/pending-action.js';
+import { systemEntryOf } from '../../core/types/system-entry.js';
 import type { After } from '../../common/platform.js';
 import type { Peers } from '../../cluster/members/peers.js';
 import { nextConfiguration } from '../../cluster/members/plan.js';
@@ -12,6 +15,7 @@ import type { Application } from '../runtime/application.js';
 import type { SentResponses } from '../runtime/divergence/sent-responses.js';
 import { classify, frontierOf } from '../common/evidence.js';
 import { MAX_WAIT_MS } from './cutover.js';
+import type { Skipped } from '../../cluster/member-requests.js';
 import { commandTimeout, type CommandTimeout } from '../../cluster/members/command-timeout.js';
 
 /** Interval between checks whether the skip has been chosen. */
@@ -20,7 +24,7 @@ const POLL_MS = 10;
 export interface SkipsOptions {
   readonly state: AgentState;
   readonly application: Pick<Application, 'summary' | 'hold'>;
-  readonly peers: Pick<Peers, 'peerState' | 'whyNotAll'>;
+  readonly peers: Pick<Peers, 'peerState' | 'whyNotAll' | 'command'>;
   /** Digests of the responses that clients received. */
   readonly sent_responses: SentResponses;
   /**
@@ -28,6 +32,10 @@ export interface SkipsOptions {
    * does not reply.
    */
   readonly hasProcessed: (member: AgentIndex, entry: Entry) => Promise<boolean | undefined>;
+  /** The result of `frontierOf` for the members' reports. */
+  readonly frontier: () => Entry | undefined;
+  /** Reads a chosen entry from the journal. */
+  readonly read: (entry: Entry) => Promise<Decree>;
   readonly driver: { dispatch(event: Event): void };
   readonly randomHex: (bytes: number) => string;
   readonly after: After;
@@ -37,20 +45,44 @@ export interface SkipsOptions {
 /**
  * Implements `paxosd skip`, which logs that an entry that crashes the application is not executed (spec.md,
  * "Skipping an entry").
+ *
+ * Invariant: a skip needs evidence that no client has received a response to the entry, or else the operator's
+ * confirmation. A missing digest is no evidence, because a power failure or a recovery loses digests.
  */
 export class Skips {
   readonly #options: SkipsOptions;
   #is_busy = false;
+  /** The last entry that `describeSkippable` has read from the journal, or is reading. */
+  #loaded: { readonly entry: Entry; decree?: Decree } | undefined;
 
   constructor(options: SkipsOptions) {
     this.#options = options;
+  }
+
+  /** Describes an entry that a skip would discard. Undefined unless it is known to be unanswered. */
+  describeSkippable(entry: Entry): string | undefined {
+    const { state, sent_responses, frontier } = this.#options;
+    if (classify(entry, sent_responses.get(entry), frontier()) !== 'unanswered') return undefined;
+    const decree = hasExecuted(state, entry) ? undefined : (chosenDecree(state, entry) ?? this.#load(entry));
+    return decree && describeEntry(decree);
+  }
+
+  #load(entry: Entry): Decree | undefined {
+    if (this.#loaded?.entry === entry) return this.#loaded.decree;
+    const loaded: { readonly entry: Entry; decree?: Decree } = { entry };
+    this.#loaded = loaded;
+    this.#options.read(entry).then(
+      (decree) => (loaded.decree = decree),
+      () => (this.#loaded = undefined),
+    );
+    return undefined;
   }
 
   /**
    * Resolves to an error message if refused, or to undefined if leadership has moved and the client must
    * retry.
    */
-  async skip(entry: Entry): Promise<{ readonly entry: Entry } | CommandTimeout | string | undefined> {
+  async skip(entry: Entry, accepts_loss = false): Promise<Skipped | CommandTimeout | string | undefined> {
     const { state, application } = this.#options;
     if (isMarkedSkipped(state.learner, entry)) return { entry };
     const refusal = this.#whyNot(entry);
@@ -60,7 +92,12 @@ export class Skips {
     // response.
     const release = application.hold();
     try {
-      return (await this.#whyExecuted(entry)) ?? (await this.#log(entry));
+      const decree = chosenDecree(state, entry) ?? (await this.#options.read(entry).catch(() => undefined));
+      const discarded = decree === undefined ? 'an entry that cannot be read' : describeEntry(decree);
+      const reason =
+        (await this.#whyExecuted(entry)) ??
+        (accepts_loss ? undefined : await this.#whyInDoubt(entry, discarded));
+      return reason ?? (await this.#log(entry, discarded));
     } finally {
       release();
       this.#is_busy = false;
@@ -103,13 +140,25 @@ export class Skips {
         ? `the application on member ${member.id} has already processed entry ${entry}; ` +
             "fix the other members' program, or start them with the one that it runs"
         : `member ${member.id} may have executed entry ${entry}: start it, or restart all nodes with a fixed ` +
-            'application and follow the advice in /readyz. If you remove that member and then skip the ' +
-            'entry, a request that it has acknowledged can be lost';
+            'application and follow the advice in /readyz. If it is lost, remove it first';
     });
     return (await Promise.all(found)).find((why) => why !== undefined);
   }
 
-  async #log(skip: Entry): Promise<{ readonly entry: Entry } | CommandTimeout | string | undefined> {
+  /** The reports of a new term arrive with the next greetings, so this waits for them. */
+  async #whyInDoubt(entry: Entry, discarded: string): Promise<string | undefined> {
+    const { frontier, peers, now_ms } = this.#options;
+    const end_ms = now_ms() + MAX_WAIT_MS;
+    while (frontier() === undefined && now_ms() < end_ms) await this.#pause();
+    if (classify(entry, 0, frontier()) === 'unanswered') return undefined;
+    return (
+      `cannot skip entry ${entry}, ${discarded}: it may have been executed before a node crashed, was removed or ` +
+      'was restored. A skip could then lose an acknowledged write, and change the results of later ones. Fix the ' +
+      `application or its machine, or accept that: ${peers.command(`skip ${entry} --accept-loss ${entry}`)}`
+    );
+  }
+
+  async #log(skip: Entry, discarded: string): Promise<Skipped | CommandTimeout | string | undefined> {
     const { state, driver, randomHex, now_ms } = this.#options;
     const { learner, proposer } = state;
     const round = proposer.term?.round;
@@ -119,7 +168,7 @@ export class Skips {
       const configuration = { ...nextConfiguration(learner, randomHex), format: VERSIONS_FORMAT, skip };
       driver.dispatch({ type: 'configure', configuration });
       await this.#pause();
-      if (isMarkedSkipped(learner, skip)) return { entry: skip };
+      if (isMarkedSkipped(learner, skip)) return { entry: skip, discarded };
     }
     if (proposer.term?.round !== round) return undefined;
     return commandTimeout('the skip', 'try again');
@@ -130,4 +179,14 @@ export class Skips {
       this.#options.after(POLL_MS, resolve);
     });
   }
+}
+
+/** Says what an entry is, without its value, which may be secret. */
+export function describeEntry(decree: Decree): string {
+  const { of, outcome } = systemEntryOf(decree) ?? {};
+  if (of === undefined) return `request ${decree.no} of session ${decree.id}`;
+  const origin = `that entry ${entryOfKey(of)} requested`;
+  return outcome === undefined
+    ? `an alarm or the deadline of a call ${origin}`
+    : `the result "${outcome}" of a call ${origin}`;
 }

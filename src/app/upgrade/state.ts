@@ -27,7 +27,7 @@ export interface Voter extends VoterVersion {
   readonly has_process: boolean;
   /** The entry of its newest snapshot; 0 if it has none. */
   readonly saved: Entry;
-  /** Undefined if it takes no part in a close, like a node of release 0.8.0 or one with `--keep`. */
+  /** Undefined if it takes no part in a close, like a node with `--keep`. */
   readonly close: CloseReport | undefined;
 }
 

@@ -72,7 +72,7 @@ export class SuccessorScan {
     return this.#waiting;
   }
 
-  /** A member of an earlier release does not scan, so its last report has to suffice. */
+  /** A member that takes no part in a close does not scan, so its last report has to suffice. */
   filesOf({ close }: PeerState): Voter['files'] {
     if (this.#options.application.is_everywhere || close === undefined) return 'checked';
     if (close.scanned !== this.#report.scan) return 'unchecked';

@@ -40,11 +40,6 @@ export class UnansweredIndex {
     if (learner.committed === 0 && acceptor.length === 0) this.#from ??= entryOf(0);
   }
 
-  /** Call before the node joins the cluster, if a process that did not update the stored index has run since. */
-  discardStored(): void {
-    this.#from = undefined;
-  }
-
   /** The fields to store at shutdown. */
   get stored(): { readonly silent_from: Entry | undefined; readonly voters: readonly AgentIndex[] } {
     return { silent_from: this.#leads ? this.#index_after_term : this.from, voters: this.#voters };

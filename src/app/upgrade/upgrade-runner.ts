@@ -33,8 +33,10 @@ export interface UpgradeRunnerOptions extends FinalSnapshotOptions {
   readonly view: () => Omit<View, 'now_ms'>;
   readonly application: Pick<Application, 'stopBefore' | 'retain' | 'beforeFinalSnapshot'>;
   readonly snapshots: Pick<NodeSnapshots, 'newest' | 'saveNow' | 'saveBefore'>;
-  /** Fetches the snapshot of an entry, preferably from a given member. */
+  /** Fetches the final snapshot of a close, preferably from a given member. */
   readonly copy: (entry: Entry, from: AgentIndex) => Promise<void>;
+  /** Awaited before that. See `MetadataFields.has_borrowed`. */
+  readonly beforeBorrowing: () => Promise<void>;
   /** Stores a member's digests of the responses below `end`. */
   readonly fetchDigests: (from: AgentIndex, end: Entry) => Promise<void>;
   readonly peers: Pick<Peers, 'greetAll'>;
@@ -217,9 +219,12 @@ export class UpgradeRunner {
 
   /** Never rejects. */
   async #fetch(from: AgentIndex, saved: Entry, end: Entry): Promise<void> {
-    const { snapshots, copy, fetchDigests, log } = this.#options;
+    const { snapshots, copy, beforeBorrowing, fetchDigests, log } = this.#options;
     try {
-      if (snapshots.newest < saved) await copy(saved, from);
+      if (snapshots.newest < saved) {
+        await beforeBorrowing();
+        await copy(saved, from);
+      }
     } catch (error) {
       log('info', 'state-not-copied', `cannot fetch the final snapshot: ${describeError(error)}`);
     }

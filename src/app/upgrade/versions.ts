@@ -10,6 +10,7 @@
  *     StandbyReloader    fetches the snapshot that the local application needs, and restarts it from there
  *     SuccessorScan      lets idle followers check their files before a leadership transfer
  *     ReadGuard          holds back the reads of a node that returns to the active version
+ *     Differences        blocks a version that responds differently, until the operator accepts it
  *     rolloutState       explains why the local version is not active yet
  *
  * Invariants:
@@ -22,7 +23,12 @@ import { isQuiesced } from '../../core/handover.js';
 import { isBehind } from '../../core/liveness/catchup.js';
 import { knownLeader } from '../../core/liveness/election.js';
 import { knowsVersion, runsActiveVersion } from '../../core/state/versions.js';
-import { isActiveVersion, mayBegin, missingSnapshotText } from '../../core/types/app-version.js';
+import {
+  isActiveVersion,
+  mayBegin,
+  missingSnapshotText,
+  type VersionChange,
+} from '../../core/types/app-version.js';
 import { entry as entryOf, type AgentIndex, type Entry } from '../../core/types/ids.js';
 import { indexOf } from '../../core/types/membership.js';
 import { quorumSize } from '../../core/types/quorum.js';
@@ -47,6 +53,7 @@ import { firstUnconfirmedRead, frontierOf, type ResponseReport } from '../common
 import { describe, type Divergence } from '../runtime/divergence/standby.js';
 import { failureOf } from '../runtime/app-summary.js';
 import { MAX_WAIT_MS, RETRY_MS } from './cutover.js';
+import type { Differences } from './differences.js';
 import { awaitsName } from './first-version.js';
 import { canNameVersion, whyVersionsUnsupported } from './format-support.js';
 import { localAppOf, type InspectedApp, type InspectedSnapshots } from './local-app.js';
@@ -73,6 +80,8 @@ const POLL_MS = 100;
 
 /** Poll interval during a cutover or a stop, when clients or the operator are waiting. */
 const FAST_POLL_MS = 5;
+
+export const NOTHING_TO_REWRITE = 'the leader runs the active version, so there is nothing to rewrite';
 
 export interface VersionsOptions extends Omit<UpgradeRunnerOptions, 'view' | 'copy'> {
   readonly application: UpgradeRunnerOptions['application'] &
@@ -109,6 +118,7 @@ export interface VersionsOptions extends Omit<UpgradeRunnerOptions, 'view' | 'co
   /** Whether a tiebreaker lets one of two voters continue alone. */
   readonly hasTiebreaker: () => boolean;
   readonly unanswered_index: UnansweredIndex;
+  readonly differences: Differences;
   readonly read_guard: Pick<ReadGuard, 'onReport' | 'poll'>;
   /** Fetches the request at an entry and the response that clients received. */
   readonly explain: (entry: Entry) => Promise<Pick<Divergence, 'asked' | 'told'>>;
@@ -123,6 +133,7 @@ export class Versions {
   readonly #runner: UpgradeRunner;
   readonly #reloader: StandbyReloader;
   readonly successor_scan: SuccessorScan;
+  readonly differences: Differences;
   readonly #waiter: ConditionWaiter;
   #cancel: (() => void) | undefined;
   /** Whether the next poll follows within `FAST_POLL_MS`. */
@@ -150,6 +161,7 @@ export class Versions {
     this.#options = options;
     this.#waiter = new ConditionWaiter(after);
     this.successor_scan = new SuccessorScan(options);
+    this.differences = options.differences;
     this.#runner = new UpgradeRunner({ ...options, copy, view: () => this.#view });
     this.#reloader = new StandbyReloader({
       now_ms,
@@ -230,7 +242,10 @@ export class Versions {
     const { config, learner, proposer } = state;
     const voters = this.#voters;
     const may_activate =
-      application.is_standby && !this.#reloader.is_due && this.#run?.unconfirmed_read === undefined;
+      application.is_standby &&
+      !this.#reloader.is_due &&
+      this.#run?.unconfirmed_read === undefined &&
+      !this.differences.awaitsAcceptance(application.version);
     return {
       self: config.self,
       voters,
@@ -289,7 +304,7 @@ export class Versions {
     const { version, standby } = application;
     const { run } = standby;
     const differs_from = firstMismatch(this.#run);
-    if (runsActiveVersion(state)) return 'the leader runs the active version, so there is nothing to rewrite';
+    if (runsActiveVersion(state)) return NOTHING_TO_REWRITE;
     if (run === undefined || version === undefined || differs_from === undefined) {
       return "the leader's application has not finished replaying the log; try again when it has";
     }
@@ -304,6 +319,21 @@ export class Versions {
     return state.proposer.term === undefined
       ? 'this node is no longer the leader'
       : 'the version change was not committed in time';
+  }
+
+  /** Implements `paxosd accept-version`. Returns an error message if it is refused. */
+  accept(version: string): { readonly version: string } | string {
+    const { state, peers } = this.#options;
+    const active = state.learner.active_version?.version;
+    if (active === undefined) return 'no version is active yet, so no response can differ';
+    if (active === version) return `version ${version} is already active`;
+    const is_run = [...this.#voters, ...this.#non_voters].some((member) => member.version === version);
+    if (!is_run && !this.differences.awaitsAcceptance(version)) {
+      return `no member runs version ${printable(version)}. Start one with it first; "paxosd members" lists the versions`;
+    }
+    this.differences.accept(version);
+    peers.greetAll();
+    return { version };
   }
 
   /** The next step; undefined if this node does not lead, or the log names no version. */
@@ -337,6 +367,7 @@ export class Versions {
       failure: application.shared_files?.conflict ?? (is_waiting ? undefined : failureOf(application)),
       startup: startup ?? (this.#reloader.is_due ? 'fetching the newest snapshot' : undefined),
       crashed_at: standby.crashed_at,
+      awaits_acceptance: this.differences.awaitsAcceptance(version),
       is_announced: is_fresh || this.#next?.version === version,
       cutover_failure: leads ? this.#runner.state.failure?.reason : this.#leader?.cutover_failure,
       stalled_ms: this.#fingerprint === this.#progress.fingerprint ? now_ms() - this.#progress.since_ms : 0,
@@ -433,6 +464,7 @@ export class Versions {
     if (application.is_standby) {
       pollTime();
       application.standby.compare(this.unanswered_from);
+      this.#noteDifference();
       void this.#explain();
     }
     const is_ready = application.is_standby && this.#is_ready;
@@ -447,6 +479,20 @@ export class Versions {
     application.poll();
     this.#waiter.poll();
     this.#report();
+  }
+
+  /**
+   * Without the active version, a difference blocks the standby by itself, until it has loaded a later snapshot.
+   * Responses before `from` are those of an earlier version.
+   */
+  #noteDifference(): void {
+    const { state, application } = this.#options;
+    const { version, standby, consumer } = application;
+    if (version === undefined || !consumer.has_versions || runsActiveVersion(state)) return;
+    const is_beside_active = this.#is_served && this.#leader?.is_present === true;
+    if (is_beside_active && standby.differsFrom(state.learner.active_version?.from ?? 0)) {
+      this.differences.add(version);
+    }
   }
 
   /** After a close, an idle follower may be elected, and must not admit requests under an outdated version. */
@@ -526,10 +572,16 @@ export class Versions {
     else this.#stopping.delete(from);
     // No immediate action is needed if both nodes run the active version.
     const is_same = version === application.version && standby === undefined && !application.is_standby;
-    if (!is_same || is_stopping || close?.is_closing === true || this.#is_busy) this.#poll();
+    if (!is_same || is_stopping || close?.is_closing === true || this.is_busy) this.#poll();
   }
 
-  get #is_busy(): boolean {
+  /** See `UpgradeRunner.propose`. */
+  propose(change: VersionChange): void {
+    this.#runner.propose(change);
+  }
+
+  /** Whether a cutover, a close or a stop is in progress. */
+  get is_busy(): boolean {
     const { phase, stop } = this.#runner.state;
     return phase.name !== 'serving' || stop !== undefined;
   }
@@ -554,7 +606,7 @@ export class Versions {
   /** Call when the leader changes. */
   onLeader(): void {
     this.successor_scan.withdraw();
-    if (this.#is_busy || this.#stopping.size > 0) this.#runner.poll();
+    if (this.is_busy || this.#stopping.size > 0) this.#runner.poll();
   }
 
   /** The application state to include in greetings. */
@@ -572,6 +624,7 @@ export class Versions {
     const { from } = unanswered_index;
     const { rollout } = this;
     const standby = this.#standby_report;
+    const differences = this.differences.report;
     return {
       version: application.version ?? '',
       saved: snapshots.newest,
@@ -580,6 +633,7 @@ export class Versions {
       next_version: next?.version ?? '',
       next_state: next?.state === undefined ? 0 : next.state + 1,
       ...application.features,
+      ...(differences && { differences }),
       ...(this.closes && { close }),
       ...(standby && { standby: { ...standby, ...(rollout?.is_veto && { is_blocked: true }) } }),
       ...(rollout && { rollout: { state: rollout.state, reason: rollout.advice?.cause ?? rollout.reason } }),

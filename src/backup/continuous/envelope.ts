@@ -5,7 +5,6 @@ import { constants, gunzip, gzip } from 'node:zlib';
 import { isCompressible } from '../../common/compressible.js';
 import { describeError, hasCode } from '../../common/errors.js';
 import { readWholeFile } from '../../common/file-io.js';
-import { isUtf16, UTF16_ERROR } from '../../common/text-file.js';
 import { secretInKeyFile } from '../../server/backup/key-file.js';
 
 /** An encrypted object consists of MAGIC, the key's id, a salt, the ciphertext and the tag. */
@@ -53,8 +52,7 @@ export async function readBackupKey(path: string | undefined): Promise<BackupKey
     const cause = describeError(error).replaceAll(` '${path}'`, '');
     throw new Error(`cannot read the backup key: ${cause}. The setting must name a file, not the key itself`);
   });
-  if (isUtf16(bytes)) throw new Error(`the backup key ${path} ${UTF16_ERROR}`);
-  const secret = secretInKeyFile(bytes);
+  const secret = secretInKeyFile(bytes, path);
   if (secret.length < MIN_KEY_LENGTH || !/^[!-~]+$/.test(secret)) {
     throw new Error(
       `the backup key ${path} must be one line ` +

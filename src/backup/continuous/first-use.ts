@@ -31,8 +31,8 @@ export async function testStore(archive: Archive, needs_delete: boolean): Promis
 }
 
 /**
- * The point that `--restore-if-empty` restores; undefined if the store has no log entries, so that a new
- * cluster hides nothing. Rejects if an operator must choose.
+ * The point that `--restore-if-empty` restores; undefined if the store has no log entries.
+ * Rejects if an operator must choose.
  */
 export async function automaticRestorePoint(
   archive: Archive,

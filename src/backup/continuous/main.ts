@@ -112,5 +112,5 @@ if (!process.connected) process.exit(0);
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => undefined);
 setInterval(report, REPORT_MS);
 hideCredentials(true);
-// With --backup-sync the uploader is on the write path. A node that has a lower priority cannot raise it.
+// The uploader of a sole voter is on the write path. A node that has a lower priority cannot raise it.
 started.then(([{ settings }]) => settings.is_sync || setPriority(NICENESS)).catch(() => undefined);

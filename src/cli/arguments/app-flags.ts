@@ -26,6 +26,17 @@ export const APP_FLAGS = {
     parse: parseAppVersion,
     sets: 'app_version',
   },
+  appAdopt: {
+    help: 'confirm, for one start, that the database of an application without save and load contains only entries of this log',
+    sets: 'app_adopt',
+    is_own: true,
+    is_start_only: true,
+  },
+  echo: {
+    help: 'while no application is connected, respond to each request with its own value, even if the cluster has had one',
+    sets: 'echo',
+    is_start_only: true,
+  },
   call: {
     value: '<name=command>',
     help:

@@ -22,8 +22,14 @@ export const BACKUP_FLAGS = {
   },
   backupKey: {
     value: '<file>',
-    help: 'encrypt the backup with this key; store a copy elsewhere, because a restore needs it',
+    help: 'encrypt the backup with this key, which S3 requires; store a copy elsewhere, because a restore needs it',
+    is_basic: true,
     requires: ['--backup-to'],
+  },
+  backupUnencrypted: {
+    help: 'upload to S3 without --backup-key, so that access to the bucket suffices to read all data',
+    requires: ['--backup-to'],
+    conflicts: ['backupKey'],
   },
   backupEvery: {
     value: '<duration>',
@@ -49,11 +55,21 @@ export const BACKUP_FLAGS = {
     requires: ['--backup-to'],
   },
   backupSync: {
-    help: 'while this node is the only voter, respond only after the backup has received the write',
+    help: 'while this node is the only voter, respond only after the backup has received the write; this is the default',
     sets: 'backup_sync',
   },
+  backupAsync: {
+    help: "respond without waiting for the backup; the loss of a sole voter's disk then loses acknowledged writes",
+    requires: ['--backup-to'],
+    conflicts: ['backupSync'],
+  },
+  backupOff: {
+    help: 'run without a backup although this node has had one',
+    conflicts: ['backupTo'],
+    sets: 'backup_off',
+  },
   restoreIfEmpty: {
-    help: 'if the data directory is empty, restore it from --backup-to, or create a single-node cluster if there is no backup',
+    help: 'if the data directory is empty, restore a single-node cluster from --backup-to',
     requires: ['--backup-to'],
     is_own: true,
   },
@@ -88,12 +104,22 @@ export function backupDirectories({ backupTo }: BackupFlags): string[] {
   return url.startsWith(sep) ? [url] : [];
 }
 
+/** A key is never generated here, because it would be lost together with the machines. */
+export function whyUnencrypted({ backupTo, backupKey, backupUnencrypted }: BackupFlags): string | undefined {
+  if (backupTo === undefined || backupKey || backupUnencrypted) return undefined;
+  if (!storeUrl(backupTo, '--backup-to').startsWith('s3:')) return undefined;
+  return (
+    '--backup-to: access to the bucket would suffice to read all data. Add --backup-key FILE, with a key from ' +
+    '"openssl rand -hex 32". An existing unencrypted backup then needs a new prefix; to continue it, add --backup-unencrypted'
+  );
+}
+
 /** Validates the flags and converts them to library options. */
 export function backupOptions(
   flags: BackupFlags & KeepFlags,
   data_dir: string,
-): Pick<AgentOptions, 'backup'> {
-  const { backupTo, backupEvery, backupRetain, backupKey, backupPing, restoreIfEmpty } = flags;
+): Pick<AgentOptions, 'backup' | 'backup_sync'> {
+  const { backupTo, backupEvery, backupRetain, backupKey, backupPing, backupAsync } = flags;
   checkRequirements(BACKUP_FLAGS, flags);
   if (backupTo === undefined) return {};
   const url = storeUrl(backupTo, '--backup-to');
@@ -106,13 +132,13 @@ export function backupOptions(
     throw new OptionError('--backup-ping: expected an http:// or https:// URL');
   }
   return {
+    ...(backupAsync && { backup_sync: false }),
     backup: {
       url,
       interval_ms: backupEvery,
       retain_ms: backupRetain ?? DEFAULT_RETAIN_MS,
       key_file: backupKey && resolve(backupKey),
       ping_url: backupPing,
-      restores_if_empty: restoreIfEmpty,
       has_program: flags.keep !== undefined,
     },
   };

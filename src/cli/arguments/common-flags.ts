@@ -64,11 +64,8 @@ export const START_FLAGS = {
 
 export const OTHER_START_FLAGS = {
   logFormat: { ...LOG_FORMAT_FLAG, help: 'log format' },
-  /**
-   * The node reports to its parent, `paxosd cluster`, and stops when the parent exits. A parent that was
-   * started before an upgrade does not pass `--keep-shared`.
-   */
-  supervised: { implies: 'keepShared' },
+  /** The node reports to its parent, `paxosd cluster`, and stops when the parent exits. */
+  supervised: {},
   /**
    * The node belongs to `paxosd cluster`, also if it was restarted by hand, and uses the same files as its
    * peers.

@@ -36,8 +36,6 @@ export interface Flag {
   readonly requires?: readonly string[];
   /** The keys of the flags with which it is refused. */
   readonly conflicts?: readonly string[];
-  /** The key of a switch that it turns on. */
-  readonly implies?: string;
   /** An environment variable that sets it, even on a command that is otherwise configured by flags. */
   readonly variable?: string;
 
@@ -95,7 +93,6 @@ export function optionOf(key: string, flag: Flag): Option {
   }
   if (flag.is_required) option.makeOptionMandatory();
   if (flag.conflicts !== undefined) option.conflicts([...flag.conflicts]);
-  if (flag.implies !== undefined) option.implies({ [flag.implies]: true });
   if (flag.variable !== undefined) option.env(flag.variable);
   return option;
 }

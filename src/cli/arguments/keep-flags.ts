@@ -4,7 +4,6 @@ import { formatAddress, OptionError, parseAddress, type AgentOptions } from '../
 import { unsupportedPlatform } from '../../journal/native-lock.js';
 import { whyInvalidPatterns } from '../../keep/program/paths/ignore-flag.js';
 import { LOOPBACK_HOSTS } from '../../keep/program/health/port-owner.js';
-import { classifyKeepPaths } from '../../keep/program/paths/keep-paths.js';
 import type { ProxyPorts } from '../../keep/program-manager.js';
 import type { Supervision } from '../../keep/program/process/supervision.js';
 import { isWildcard } from '../../net/common/hosts.js';
@@ -15,8 +14,11 @@ import { PROGRAM_RECORD_BYTES, type LimitFlags } from './limit-flags.js';
 import type { MembershipFlags } from './membership-flags.js';
 import { checkProxyFlags, DEFAULT_PROXY_CONNECTIONS, PROXY_FLAGS, proxySettings } from './proxy-flags.js';
 import { checkSupervisionFlags, SUPERVISION_FLAGS, supervisionFrom } from './supervision-flags.js';
-import { hasReplicated } from '../../keep/databases/node/database-names.js';
-import { resolveLinks } from '../../keep/sqlite/paths.js';
+import { isAccessible } from '../../common/path-errors.js';
+import { hasRunWithDatabases, MIGRATION_GUIDE, recoveryCommand } from '../../keep/legacy/database-cluster.js';
+import { hasDirectoryRecord } from '../../keep/program/paths/directory-record.js';
+import { isDirectory } from '../../keep/program/paths/keep-paths.js';
+import { EPOCH_FILE, readReplicaState } from '../../keep/replica/replica.js';
 import { proxyConnections } from '../../options/descriptors.js';
 import { readRunEnvironment } from './run-environment.js';
 
@@ -42,10 +44,10 @@ export const KEEP_FLAGS = {
   },
   keep: {
     value: '<path>',
-    help: 'data directory of the program to replicate, or one of its SQLite databases; repeatable, in the same order on all nodes',
+    help: 'data directory of the program to replicate',
     is_basic: true,
+    // A second value is refused (`whyKeepIsRefused`), and must not replace the first.
     is_repeated: true,
-    check: refuseRepeatedPath,
   },
   front: {
     value: '<host:port=port>',
@@ -59,31 +61,28 @@ export const KEEP_FLAGS = {
     value: '<pattern>',
     help:
       'files that need not be replicated, such as a cache: ' +
-      'one pattern with the wildcards *, ** and ? (no ! or [...]), or with --keep FILE a path; repeatable',
+      'one pattern with the wildcards *, ** and ? (no ! or [...]); repeatable',
     is_basic: true,
     is_repeated: true,
   },
   keepAdopt: {
-    help: "replicate this node's directory if several nodes have files at the first start, if an earlier cluster has left it, or after an upgrade from 0.4.0",
+    help: "replicate this node's directory if several nodes have files at the first start, or if an earlier cluster has left it",
     is_own: true,
     // The nodes of a local cluster share one directory, so there is nothing to choose.
     is_withheld: true,
   },
-  keepRenamed: { help: 'accept --keep paths that differ from those this node has used before', is_own: true },
+  keepRenamed: {
+    help: 'accept a --keep path that differs from the one that this node has used before',
+    is_own: true,
+  },
 } as const satisfies FlagTable;
 
 /** All parsed flags that concern the program. */
 export type KeepFlags = FlagValues<typeof KEEP_FLAGS & typeof PROXY_FLAGS & typeof SUPERVISION_FLAGS> &
   Pick<MembershipFlags, 'lastResort' | 'failoverGraceMs'>;
 
-function refuseRepeatedPath(file: string, before: readonly string[]): void {
-  if (before.some((one) => resolveLinks(one) === resolveLinks(file))) {
-    throw new OptionError(`--keep: ${file} is listed twice`);
-  }
-}
-
 /** Parses a value such as `0.0.0.0:8090=8000`. The host defaults to the loopback address. */
-function readFront(text: string): ProxyPorts {
+export function readFront(text: string): ProxyPorts {
   const [, outer = '', port = ''] = /^(.*)=([1-9][0-9]{0,4})$/.exec(text) ?? [];
   if (Number(port) < 1 || Number(port) > MAX_PORT) {
     throw new OptionError(`--front: "${text}" is not HOST:PORT=PORT, such as 0.0.0.0:8090=8000`);
@@ -125,8 +124,7 @@ export function checkKeepFlags(flags: KeepFlags & AppFlags): void {
       "--keep: finding a program's writes requires the inotify, file leases and /proc of Linux",
     );
   }
-  const { databases, directory } = classifyKeepPaths(keep ?? []);
-  const invalid = directory && whyInvalidPatterns(flags.keepIgnore ?? [], !databases.includes(directory));
+  const invalid = whyInvalidPatterns(flags.keepIgnore ?? []);
   if (invalid) throw new OptionError(invalid);
   const others = { '--app': app, '--http-requests': httpRequests, '--call': call, '--call-once': callOnce };
   const [other] = Object.entries(others).find(([, value]) => value !== undefined) ?? [];
@@ -135,10 +133,45 @@ export function checkKeepFlags(flags: KeepFlags & AppFlags): void {
   }
 }
 
+/** Returns why `--keep` does not name one directory. A missing path becomes one. */
+export function whyKeepIsRefused({ keep = [] }: KeepFlags): string | undefined {
+  const [path, second] = keep;
+  if (second !== undefined) {
+    return (
+      `--keep: given ${keep.length} times, but only one directory can be replicated. Name one that contains all ` +
+      `data, and exclude the rest with --keep-ignore. If the cluster has run like this, see ${MIGRATION_GUIDE}`
+    );
+  }
+  if (path === undefined || !isAccessible(resolve(path)) || isDirectory(path)) return undefined;
+  return (
+    `--keep: ${path} is not a directory. Name the directory that contains the program's data. ` +
+    `If the cluster has run like this, see ${MIGRATION_GUIDE}`
+  );
+}
+
+/**
+ * Returns why a node must not start on the data directory of `--keep FILE`. This only reads the replica's last
+ * state, which can be that of an interrupted replay, so the node's own records must agree. In all other cases the
+ * node reports the same command once it has replayed the log.
+ */
+export function whyDataIsRefused(data_dir: string): string | undefined {
+  const replica_dir = replicaDirectory(data_dir);
+  const { epochs } = readReplicaState(replica_dir) ?? {};
+  const command = epochs && recoveryCommand(epochs, replica_dir);
+  if (command === undefined || hasDirectoryRecord(replica_dir) || !hasRunWithDatabases(replica_dir)) {
+    return undefined;
+  }
+  return (
+    `${data_dir} has the databases of --keep FILE, which this release cannot replicate. Nothing was changed. ` +
+    'Stop all nodes, and extract the databases with the command below, after adding the data directories of the ' +
+    `other members. Then start a new cluster with --keep DIR; see ${MIGRATION_GUIDE}.\n  ${command}`
+  );
+}
+
 /** Returns the options that run the replica process as the node's application. */
 export function replicaOptions(flags: KeepFlags & LimitFlags, data_dir: string): Partial<AgentOptions> {
   if (flags.keep === undefined) {
-    if (!hasReplicated(replicaDirectory(data_dir))) return {};
+    if (!isAccessible(resolve(replicaDirectory(data_dir), EPOCH_FILE))) return {};
     throw new OptionError(
       `${data_dir} belongs to a node that replicates a program. Start it with --run, --keep and --front, as before`,
     );

@@ -19,6 +19,10 @@ export const MEMBERSHIP_FLAGS = {
     is_start_only: true,
   },
   learner: { help: 'join as a non-voting member', is_own: true, is_start_only: true },
+  serveAlone: {
+    help: 'serve on the first machine of --join before a second one votes, although writes are then on one disk',
+    is_start_only: true,
+  },
   witness: {
     help: 'vote and store the log, but run no program and never lead',
     conflicts: ['app', 'run', 'keep', 'front', 'tiebreaker'],

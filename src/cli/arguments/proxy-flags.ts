@@ -1,8 +1,9 @@
 import { DEFAULT_RETRY, RETRY_POLICIES, type RetryPolicy } from '../../cluster/program/proxy-retry.js';
-import { OptionError } from '../../index.js';
+import { formatAddress, OptionError, type Address } from '../../index.js';
 import type { ProxySettings } from '../../keep/proxy/proxy.js';
 import { PROXY_MODES, type ProxyMode } from '../../keep/proxy/router.js';
 import { parseSubnet, type Subnet } from '../../keep/proxy/trusted-hosts.js';
+import { isLoopback } from '../../net/common/hosts.js';
 import type { FlagTable, FlagValues } from './flag.js';
 import { webUrl } from './values.js';
 
@@ -30,7 +31,7 @@ export const PROXY_FLAGS = {
   frontMode: {
     value: '<[port=]mode>',
     help: `proxy mode: ${PROXY_MODES.join(', ')}; with a port of the program, for that --front only; repeatable`,
-    default: 'tcp',
+    default: 'tcp on a loopback address, otherwise required',
     is_basic: true,
     parse: parseMode,
     is_repeated: true,
@@ -39,9 +40,8 @@ export const PROXY_FLAGS = {
   },
   frontRetry: {
     value: '<requests>',
-    help: 'requests that HTTP mode repeats after a crash: reads (recommended), or idempotent, which adds PUT and DELETE',
+    help: 'requests that HTTP mode repeats after a crash: reads, or idempotent, which adds PUT and DELETE',
     default: DEFAULT_RETRY,
-    is_basic: true,
     parse: parseRetry,
     requires: PROGRAM_FLAGS,
   },
@@ -165,6 +165,22 @@ export function checkProxyFlags(flags: ProxyFlags): void {
   if (frontTrust !== undefined && !frontAcceptProxy && !proxySettings(flags).modes.includes('http')) {
     throw new OptionError('--front-trust: has no effect without --front-mode http or --front-accept-proxy');
   }
+}
+
+/** In TCP mode the program cannot tell remote clients from local ones, so only the user can choose that mode. */
+export function whyModeIsMissing(
+  flags: ProxyFlags & { readonly front?: readonly { readonly listen: Address }[] },
+): string | undefined {
+  const { modes } = proxySettings(flags);
+  const fronts: readonly { readonly listen: Address }[] = flags.front ?? [];
+  const open = fronts.filter(({ listen }, front) => modes[front] === undefined && !isLoopback(listen));
+  if (open.length === 0) return undefined;
+  return (
+    `--front: the program would see all clients of ${open.map(({ listen }) => formatAddress(listen)).join(', ')} as localhost, ` +
+    'and give them any access that it grants to localhost. ' +
+    'If it reads X-Forwarded-For, or grants localhost nothing, add --front-mode http. ' +
+    'If it supports the PROXY protocol, add proxy-v1 or proxy-v2. To accept this, add --front-mode tcp'
+  );
 }
 
 export function proxySettings(flags: ProxyFlags): ProxySettings {

@@ -37,12 +37,15 @@ export const SECURITY_FLAGS = {
   },
   appUser: {
     value: '<user>',
-    help: 'user that the application runs as, if its command switches users; requires --key',
+    help: 'user that the application runs as, if its command switches users, or "any" for no check; requires --key',
     sets: 'app_user',
   },
-  insecure: { help: 'suppress the warning about running without a cluster key', sets: 'insecure' },
+  insecure: {
+    help: 'serve other machines without a cluster key; every host that reaches the node can read and write',
+    sets: 'insecure',
+  },
   allowRemoteMembers: {
-    help: 'accept add, remove, replace, move, transfer-leader, move-program, drill, rewrite and skip from machines that are not members',
+    help: 'accept add, remove, replace, move, transfer-leader, move-program, drill, audit, accept-version, rewrite and skip from machines that are not members',
     sets: 'allow_remote_members',
   },
   allowRemoteDone: {

@@ -44,6 +44,10 @@ export const SUPERVISION_FLAGS = {
     help: 'command that must succeed on the primary before each start of the program, such as a migration',
     requires: ['--run'],
   },
+  programPortBlocked: {
+    help: 'allow the program to listen beyond loopback, because a firewall or a container keeps other machines from its port',
+    requires: ['--run'],
+  },
   healthUrl: {
     value: '<url>',
     help: "health check: a path on the program's first port, or a loopback URL; passes with a status below 400",
@@ -194,6 +198,7 @@ export function supervisionFrom(flags: Flags, modes: readonly (string | undefine
     stop_timeout_ms: stopTimeoutMs,
     pre_start: flags.preStart,
     environment_files: flags.environmentFile,
+    is_port_blocked: flags.programPortBlocked,
     public_url: flags.publicUrl,
     health: target && {
       target,

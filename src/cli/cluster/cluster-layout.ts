@@ -1,6 +1,6 @@
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { hasCode } from '../../common/errors.js';
+import { describeError, hasCode } from '../../common/errors.js';
 import { printable } from '../../common/logging.js';
 import {
   formatAddress,
@@ -11,6 +11,7 @@ import {
   type Address,
   type Identity,
 } from '../../index.js';
+import { newNonce } from '../../journal/identity.js';
 
 /** Addresses and data directory of one local node. */
 export interface NodePlan {
@@ -86,10 +87,11 @@ export async function requireEmpty(dataDir: string): Promise<void> {
 /** Creates all directories or none, because a partial set would block the next attempt. */
 export async function createDirectories(plans: readonly NodePlan[]): Promise<void> {
   const agents = plans.map(({ address }) => address);
+  const nonce = newNonce();
   const made: string[] = [];
   try {
     for (const { address, directory } of plans) {
-      await initialise(directory, { self: address, agents });
+      await initialise(directory, { self: address, agents, nonce });
       made.push(directory);
     }
   } catch (error) {
@@ -119,7 +121,7 @@ async function namesIn(dataDir: string): Promise<string[]> {
 }
 
 function unusable(path: string, error: unknown): OptionError {
-  const reason = error instanceof Error ? error.message : String(error);
+  const reason = describeError(error);
   return new OptionError(`--data-dir: cannot read ${path}: ${reason}; choose an accessible directory`);
 }
 

@@ -65,7 +65,7 @@ export async function servePolls(
 
 function serveQuery(socket: Socket, keyring: Keyring | undefined, state: () => EmptyNode): void {
   const input = new MessageReader({ max_line_bytes: MAX_QUERY_BYTES });
-  socket.on('data', function onData(chunk) {
+  socket.on('data', function onData(chunk: Buffer) {
     input.put(chunk);
     const decoded = input.take()?.decoded;
     if (decoded === undefined) return;

@@ -82,7 +82,7 @@ export async function autoInit(
   if (agents.length === 1) {
     throw new OptionError(
       '--auto-init: --join lists only this node, so a lost volume would look like a first start. List all nodes. ' +
-        'For a single node, run "paxosd init --bootstrap" once, or use --restore-if-empty instead of both flags',
+        'For a single node, run "paxosd init --bootstrap" once, and remove both flags',
     );
   }
   if (flags.learner) {
@@ -148,7 +148,14 @@ async function found(context: Context, self: Address, listen: Address): Promise<
           break;
         }
         case 'initialise':
-          await initialise(dataDir, { self, listen, agents, founders: step.founders });
+          // The volume ids are random, and the same for all founders.
+          await initialise(dataDir, {
+            self,
+            listen,
+            agents,
+            founders: step.founders,
+            nonce: step.founders[0],
+          });
           log('info', 'auto-init', `initialized ${dataDir} for the new cluster of ${members.join(', ')}`);
           return;
       }

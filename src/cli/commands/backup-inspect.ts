@@ -2,7 +2,7 @@
 import { restorableFrom } from '../../backup/continuous/history.js';
 import { hasLostLog, lastTime, readCatalog } from '../../backup/continuous/restore-point.js';
 import { isComplete } from '../../backup/continuous/succession.js';
-import { startWarning } from '../../backup/recovery-source.js';
+import { startWarning, type RecoverySource } from '../../backup/recovery-source.js';
 import { rehearse } from '../../backup/rehearsal.js';
 import { utcText } from '../../server/backup/status.js';
 import { CommandFailure } from '../terminal/failure.js';
@@ -10,6 +10,7 @@ import { print } from '../terminal/print.js';
 import { sizeText } from '../terminal/task.js';
 import { openArchive, withBackup, type SourceFlags } from './backup-source.js';
 import { checkDatabases, hasProgram, replayProgram } from './restore-files.js';
+import { describeSecondRun, hasFailed } from './second-run.js';
 import { temporaryDirectory } from '../../common/utilities.js';
 
 const APP_TIMEOUT_MS = 600_000;
@@ -56,6 +57,22 @@ export async function listBackup(url: string, flags: SourceFlags): Promise<void>
   }
 }
 
+/** Replays the backup twice, and fails if the responses or the states of the two runs differ. */
+export async function checkApplication(backup: RecoverySource, app: string): Promise<void> {
+  const { compared, second_run } = await rehearse({
+    backup,
+    app,
+    timeout_ms: APP_TIMEOUT_MS,
+    log: () => undefined,
+  });
+  print(
+    `The application replayed ${compared.toLocaleString('en')} requests.\n${describeSecondRun(second_run, app)}`,
+  );
+  if (hasFailed(second_run)) {
+    throw new CommandFailure('two replays of the backup differ: the application is not deterministic');
+  }
+}
+
 /** Restores into a temporary directory. */
 export function checkBackup(url: string, flags: SourceFlags & { readonly app?: string }): Promise<void> {
   const report = (line: string): void => print(`${line}\n`);
@@ -64,22 +81,7 @@ export function checkBackup(url: string, flags: SourceFlags & { readonly app?: s
     const fault = startWarning(backup.source);
     if (fault !== undefined) throw new CommandFailure(fault);
     if (hasProgram(backup)) report(await checkDatabases(await replayProgram(backup)));
-    else if (app !== undefined) {
-      const options = {
-        backup: backup.source,
-        app,
-        against: app,
-        timeout_ms: APP_TIMEOUT_MS,
-        log: () => undefined,
-      };
-      const { compared, first } = await rehearse(options);
-      if (first !== undefined) {
-        throw new CommandFailure(
-          `two replays differ at entry ${first.entry}: the application is not deterministic`,
-        );
-      }
-      report(`The application replayed ${compared.toLocaleString('en')} requests.`);
-    }
+    else if (app !== undefined) await checkApplication(backup.source, app);
     report(
       `The backup is restorable, with all entries below ${backup.source.state.learner.committed.toLocaleString('en')}.`,
     );

@@ -81,29 +81,40 @@ export async function withBackup<T>(
     );
   }
   const archive = is_one_off ? undefined : await openArchive(text, flags);
+  return withScratch(parent, (scratch) =>
+    withProgress(async (progress) => {
+      const directory = archive === undefined ? text : join(scratch, 'backup');
+      const point =
+        archive &&
+        (await fetchInto(archive, directory, { at_ms, name: flags.timeline }, { report, progress }));
+      // Extraction verifies each file. Only a one-off backup can have a second snapshot to replace a damaged
+      // one.
+      const options = {
+        is_temporary: !is_one_off,
+        skips_objects: !is_one_off && flags.is_extraction === true,
+      };
+      const source = await readRecoverySource(directory, progress, options);
+      progress.end();
+      try {
+        if (source.identity.is_backup !== true) {
+          throw new CommandFailure(`${text} is a data directory, not a backup; see "paxosd recover --help"`);
+        }
+        return await use({ source, point, scratch, progress });
+      } finally {
+        await closeSource(source);
+      }
+    }),
+  );
+}
+
+/** Calls `use` with a temporary directory in `parent`. */
+export async function withScratch<T>(parent: string, use: (scratch: string) => Promise<T>): Promise<T> {
   await mkdir(parent, { recursive: true });
   const scratch = await mkdtemp(join(resolve(parent), SCRATCH_PREFIX));
   const cancelCleanup = removeOnSignal(scratch);
-  const progress = commandProgress();
   try {
-    const directory = archive === undefined ? text : join(scratch, 'backup');
-    const point =
-      archive && (await fetchInto(archive, directory, { at_ms, name: flags.timeline }, { report, progress }));
-    // Extraction verifies each file. Only a one-off backup can have a second snapshot to replace a damaged
-    // one.
-    const options = { is_temporary: !is_one_off, skips_objects: !is_one_off && flags.is_extraction === true };
-    const source = await readRecoverySource(directory, progress, options);
-    progress.end();
-    try {
-      if (source.identity.is_backup !== true) {
-        throw new CommandFailure(`${text} is a data directory, not a backup; see "paxosd recover --help"`);
-      }
-      return await use({ source, point, scratch, progress });
-    } finally {
-      await closeSource(source);
-    }
+    return await use(scratch);
   } finally {
-    progress.stop();
     if (!tryRemove(scratch)) {
       standardError.write(
         `paxosd: cannot remove the temporary directory ${scratch}. Check the disk, and delete it\n`,

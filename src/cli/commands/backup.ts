@@ -1,4 +1,5 @@
 import { Option, type Command } from 'commander';
+import { describeError } from '../../common/errors.js';
 import { readRecoverySource, startWarning } from '../../backup/recovery-source.js';
 import { takeBackup, type Source } from '../../backup/take.js';
 import { entry, round, agentOfId } from '../../core/types/ids.js';
@@ -14,8 +15,9 @@ import { CommandFailure } from '../terminal/failure.js';
 import { standardError } from '../../common/output.js';
 import { print } from '../terminal/print.js';
 import { commandLine, ownCommand } from '../terminal/shell.js';
-import { checkBackup, listBackup } from './backup-inspect.js';
+import { checkApplication, checkBackup, listBackup } from './backup-inspect.js';
 import { isOneOffBackup, withProgress, type SourceFlags } from './backup-source.js';
+import { hasProgram } from './restore-files.js';
 import { requestMembers, DEFAULT_NODE } from './members-request.js';
 
 const EXAMPLES = `
@@ -72,7 +74,7 @@ export function addBackup(program: Command): void {
     .addOption(backupKeyOption())
     .option(
       '--app <command>',
-      "with --check: also replay a continuous backup with this application; never on a node's files, which it overwrites",
+      'with --check: also replay the backup twice with this application, whose files it overwrites, and compare the responses and states',
     )
     .option(
       '--accept-loss <entry>',
@@ -84,7 +86,9 @@ export function addBackup(program: Command): void {
   addAs(backup).action(async (directory: string, flags: BackupFlags) => {
     if (flags.list) return listBackup(directory, flags);
     if (flags.check) {
-      return isOneOffBackup(directory) ? print(await checked(directory)) : checkBackup(directory, flags);
+      return isOneOffBackup(directory)
+        ? print(await checked(directory, flags.app))
+        : checkBackup(directory, flags);
     }
     if (directory.includes('://') || (flags.backupKey ?? flags.timeline ?? flags.app) !== undefined) {
       throw new OptionError(
@@ -103,7 +107,7 @@ export function addBackup(program: Command): void {
   });
 }
 
-async function checked(directory: string): Promise<string> {
+async function checked(directory: string, app: string | undefined): Promise<string> {
   const copy = await withProgress(async (progress) => {
     const source = await readRecoverySource(directory, progress);
     await source.attachments.run(progress).finally(() => source.close());
@@ -115,6 +119,10 @@ async function checked(directory: string): Promise<string> {
   }
   const fault = startWarning(copy);
   if (fault !== undefined) throw new CommandFailure(fault);
+  if (app !== undefined && !hasProgram({ source: copy })) {
+    const source = await readRecoverySource(directory);
+    await checkApplication(source, app).finally(() => source.close());
+  }
   const entries = state.learner.committed.toLocaleString('en');
   const of = `of a cluster of ${state.learner.membership.voters.length}`;
   const lacking =
@@ -194,7 +202,7 @@ async function leadersLog(
           why = `no majority has confirmed that ${own.leader} is still the leader`;
         } else return { own, newest, why: '' };
       } catch (error) {
-        why = `the leader does not respond (${error instanceof Error ? error.message : String(error)})`;
+        why = `the leader does not respond (${describeError(error)})`;
       }
     }
     if (performance.now() >= end_ms) return { own, why };

@@ -20,7 +20,8 @@ import { stopWait_ms } from '../cluster/supervised.js';
 import { Exit } from '../terminal/failure.js';
 import { makeKeyFile } from '../../keys/key-file.js';
 import { addNodeFlags, nodeArguments, type NodeFlags } from '../arguments/node-flags.js';
-import { checkKeepFlags, frontsOf, type KeepFlags } from '../arguments/keep-flags.js';
+import { checkKeepFlags, frontsOf, whyKeepIsRefused, type KeepFlags } from '../arguments/keep-flags.js';
+import { refuseUnsafe } from '../../options/unsafe-settings.js';
 import { print } from '../terminal/print.js';
 import { onStopSignals, ignoreOtherSignals } from '../terminal/signals.js';
 import { canDraw, columnsOfTerminal } from '../terminal/terminal.js';
@@ -75,6 +76,7 @@ async function checkLayout(
 async function runCluster(flags: ClusterFlags, has_default_directory: boolean): Promise<Exit> {
   levelFrom(process.env); // refuses a wrong LOG_LEVEL once, before every node does
   checkKeepFlags(flags);
+  refuseUnsafe(whyKeepIsRefused(flags));
   const plans = planNodes(flags);
   const exists = await checkLayout(flags.dataDir, plans, has_default_directory);
   if (flags.key !== undefined && !isAccessible(flags.key)) {

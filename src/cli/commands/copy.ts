@@ -55,9 +55,6 @@ export async function copyDatabase(
     );
   }
   const freshness = await freshnessOf(database);
-  if (freshness.type === 'replica') {
-    throw new CommandFailure(`cannot copy ${database}: this machine is a replica. ${ON_PRIMARY}`);
-  }
   const doubt = freshness.type === 'current' ? undefined : freshness.reason;
   if (doubt !== undefined && !allows_stale) {
     throw new CommandFailure(

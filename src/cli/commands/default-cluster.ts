@@ -3,6 +3,9 @@
  *
  * Without a configuration, such a command goes to local port 7001 without credentials. A node that responds
  * there, such as one of `paxosd cluster`, remains its target.
+ *
+ * A command that changes something needs a confirmation for that choice: it may come from a script that was
+ * written for a local cluster, which has failed to start.
  */
 import type { Command } from 'commander';
 import { standardError } from '../../common/output.js';
@@ -10,9 +13,14 @@ import { isAccessible } from '../../common/path-errors.js';
 import { CLIENT_VARIABLE } from '../../keys/credentials.js';
 import { CONFIG_DIRECTORY, onlyConfigIn } from '../config/default-config.js';
 import { usesEnvironment } from '../config/environment.js';
+import { OptionError } from '../../options/options.js';
+import { isYes, Prompt } from '../terminal/prompt.js';
+import { commandLine } from '../terminal/shell.js';
 import { requestMembers, type MembersResponse } from './members-request.js';
 
 const PROBE_TIMEOUT_MS = 2_000;
+
+const READ_ONLY: ReadonlySet<string> = new Set(['members', 'backup', 'audit']);
 
 /** These commands send their request to the address in their argument, if they have one. */
 const ADDRESSED_BY_ARGUMENT: ReadonlySet<string> = new Set(['members', 'move-program', 'transfer-leader']);
@@ -35,10 +43,24 @@ export function addDefaultCluster(program: Command, directory = CONFIG_DIRECTORY
       const probe = (): Promise<MembersResponse> => requestMembers(undefined, 'list', PROBE_TIMEOUT_MS);
       const path = await defaultConfig(directory, probe);
       if (path === undefined) return;
-      standardError.write(`paxosd: using ${path}\n`);
+      if (READ_ONLY.has(command.name())) standardError.write(`paxosd: using ${path}\n`);
+      else await confirmCluster(command.name(), path);
       command.setOptionValueWithSource('config', path, 'default');
     });
   }
+}
+
+/** Rejects unless a user at a terminal confirms the cluster. `--yes` does not, because it names none. */
+async function confirmCluster(name: string, path: string): Promise<void> {
+  const prompt = process.stdin.isTTY ? Prompt.open() : undefined;
+  if (prompt !== undefined) standardError.write(`Run "paxosd ${name}" on the cluster of ${path}? [y/N] `);
+  const answer = await prompt?.readLine();
+  prompt?.close();
+  if (isYes(answer)) return;
+  throw new OptionError(
+    `"paxosd ${name}" changes a cluster, but none is named. Add --ask HOST:PORT, or for this machine's ` +
+      `cluster, ${commandLine(['--config', path])}`,
+  );
 }
 
 /** Whether the command line or the environment already decides which node and key the command uses. */

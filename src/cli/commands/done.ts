@@ -90,7 +90,7 @@ function sendDone(node: Address, timeout_ms: number, credentials: Credentials | 
       }
     };
     socket
-      .on('data', (chunk) => {
+      .on('data', (chunk: Buffer) => {
         input.put(chunk);
         check();
       })

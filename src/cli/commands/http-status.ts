@@ -41,8 +41,4 @@ function fetcherOf<Status>(path: string, shown: Reader<unknown>, unexpected: str
 export const fetchStatus = fetcherOf<AgentStatus>('/status', shownStatus, NOT_A_NODE);
 
 /** Fetches a node's view of the cluster, which is the data of its status page. */
-export const fetchView = fetcherOf<ShownView>(
-  '/cluster',
-  shownView,
-  'the node is starting, or runs release 0.1.0',
-);
+export const fetchView = fetcherOf<ShownView>('/cluster', shownView, 'the node is starting');

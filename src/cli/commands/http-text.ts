@@ -1,4 +1,4 @@
-import { get } from 'node:http';
+import { readBody, sendRequest } from '../../common/http-client.js';
 import { formatAddress, type Address } from '../../index.js';
 import type { Credentials } from '../../keys/credentials.js';
 import { reasonOf } from '../../net/common/dial.js';
@@ -28,40 +28,24 @@ export interface FetchTextResult {
 }
 
 /** Sends a GET request to a node. Format rejections with `explainHttp`. */
-export function fetchText(
+export async function fetchText(
   { address, port }: Address,
   path: string,
   { timeout_ms, max_bytes, credentials }: FetchTextOptions,
 ): Promise<FetchTextResult> {
-  return new Promise((resolve, reject) => {
-    const signal = AbortSignal.timeout(timeout_ms);
-    const url = `http://${formatAddress({ address, port })}${path}`;
-    const transport =
-      credentials === undefined
-        ? { agent: false as const }
-        : {
-            createConnection: () => credentials.connect({ host: address, port: Number(port) }),
-            headers: { authorization: `Bearer ${credentials.token}` },
-          };
-    const request = get(url, { ...transport, signal }, (response) => {
-      const parts: string[] = [];
-      let length = 0;
-      response.setEncoding('utf8');
-      response.on('data', (part: string) => {
-        parts.push(part);
-        length += part.length;
-        if (length > max_bytes) request.destroy(new SyntaxError('too long'));
-      });
-      response.on('error', reject);
-      response.on('end', () => {
-        const body = parts.join('');
-        const { statusCode: code } = response;
-        if (REFUSALS.has(code)) reject(new Refusal(printable(errorIn(body))));
-        else resolve({ code, body });
-      });
-    });
-    request.on('error', reject);
-  });
+  const signal = AbortSignal.timeout(timeout_ms);
+  const url = new URL(`http://${formatAddress({ address, port })}${path}`);
+  const transport = credentials && {
+    createConnection: () => credentials.connect({ host: address, port: Number(port) }),
+    headers: { authorization: `Bearer ${credentials.token}` },
+  };
+  const response = await sendRequest(url, { ...transport, signal });
+  // A response that the deadline interrupts would otherwise report a reset connection.
+  const bytes = await readBody(response, max_bytes).finally(() => signal.throwIfAborted());
+  if (bytes === undefined) throw new SyntaxError('too long');
+  const body = bytes.toString();
+  if (REFUSALS.has(response.statusCode)) throw new Refusal(printable(errorIn(body)));
+  return { code: response.statusCode, body };
 }
 
 /** Extracts the message from a node's JSON error response. */

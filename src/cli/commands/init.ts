@@ -4,9 +4,7 @@ import { formatAddress, initialise, OptionError, type Address } from '../../inde
 import { requireInitialisable } from '../../journal/identity.js';
 import { ownCredentials, readCredentials } from '../../keys/credentials.js';
 import { makeKeyFile, readKeyring } from '../../keys/key-file.js';
-import { isLoopback } from '../../net/common/hosts.js';
-import { standardError } from '../../common/output.js';
-import { noKeyWarning } from '../../cluster/endpoint/security.js';
+import { refuseUnsafe, whyExposed } from '../../options/unsafe-settings.js';
 import { print } from '../terminal/print.js';
 import { asTyped, commandLine, ownCommand } from '../terminal/shell.js';
 import { addDirectoryFlags } from '../arguments/node-flags.js';
@@ -33,9 +31,9 @@ const EXAMPLES = `
 Examples:
   paxosd init --config /etc/paxosd/notes.yaml --bootstrap
   paxosd init --listen 127.0.0.1:7001 --data-dir data/single
-  paxosd init --listen 10.0.0.1:7000 --peers 10.0.0.2:7000,10.0.0.3:7000 --data-dir /var/lib/paxosd
-  paxosd init --listen 0.0.0.0:7000 --address db-1:7000 --peers db-2:7000,db-3:7000 --data-dir /var/lib/paxosd
-  paxosd init --listen 10.0.0.4:7000 --join 10.0.0.1:7000 --data-dir /var/lib/paxosd
+  paxosd init --listen 10.0.0.1:7000 --peers 10.0.0.2:7000,10.0.0.3:7000 --key cluster.key --data-dir data
+  paxosd init --listen 0.0.0.0:7000 --address db-1:7000 --peers db-2:7000,db-3:7000 --key cluster.key --data-dir data
+  paxosd init --listen 10.0.0.4:7000 --join 10.0.0.1:7000 --key cluster.key --data-dir data
 
 Run this once with --bootstrap on the first machine; the others need only "paxosd start --join". Alternatively, run it on
 each machine with the other nodes as --peers. --join alone follows "paxosd add" or "paxosd replace".
@@ -96,9 +94,10 @@ async function found(flags: InitFlags, listen: Address): Promise<void> {
   const { address: self = listen, peers = [], dataDir, key } = flags;
   if (key !== undefined) await readKeyring(key);
   const agents = reachableMembers(self, peers, flags.address === undefined ? '--listen' : '--address');
+  refuseUnsafe(whyExposed(flags, listen));
   await initialise(dataDir, { self, listen, agents });
   const cluster = agents.length === 1 ? 'a single-node cluster' : `a cluster of ${agents.length}`;
-  print(nextSteps(flags, { self, listen }, cluster, agents.length === 2 ? `${TWO_MEMBERS}\n` : ''));
+  print(nextSteps(flags, self, cluster, agents.length === 2 ? `${TWO_MEMBERS}\n` : ''));
 }
 
 /** Creates the only member of a new cluster, which the others then join. */
@@ -128,9 +127,9 @@ async function bootstrap(flags: InitFlags): Promise<void> {
   await requireInitialisable(dataDir);
   const is_new_key = key !== undefined && !isAccessible(key);
   if (key !== undefined) await (is_new_key ? makeKeyFile(key) : readKeyring(key));
-  await initialise(dataDir, { self, listen, agents: [self] });
+  await initialise(dataDir, { self, listen, agents: [self], awaits_voter: others.length > 0 });
   const note = is_new_key ? `Created the cluster key ${key}. Copy it to the other machines.\n` : '';
-  print(nextSteps(flags, { self, listen }, 'a new cluster', note));
+  print(nextSteps(flags, self, 'a new cluster', note));
 }
 
 /** Creates the directory of a member that `paxosd add` or `paxosd replace` has registered. */
@@ -153,7 +152,7 @@ async function join(flags: InitFlags): Promise<void> {
       const id = await acceptInvitation(dataDir, own, response.value);
       const note = 'Add the start flags of the other members, such as --app, or --run, --keep and --front.\n';
       const cluster = `the cluster of ${formatAddress(member)}, as member ${id}`;
-      print(nextSteps(flags, own, cluster, flags.config === undefined ? note : ''));
+      print(nextSteps(flags, own.self, cluster, flags.config === undefined ? note : ''));
       return;
     }
     ({ error } = response);
@@ -165,6 +164,8 @@ async function join(flags: InitFlags): Promise<void> {
 async function requireOwnAddress(flags: InitFlags): Promise<OwnAddress> {
   const own = await ownAddress(flags);
   if (typeof own === 'string') throw new CommandFailure(`cannot determine this node's address: ${own}`);
+  // With --as, the cluster has a key, and rejects a node that lacks it.
+  if (flags.as === undefined) refuseUnsafe(whyExposed(flags, own.listen));
   return own;
 }
 
@@ -174,16 +175,13 @@ const TWO_MEMBERS =
 
 function nextSteps(
   { dataDir, key, insecure, config, uses_environment }: InitFlags,
-  { self: address, listen }: Pick<OwnAddress, 'self' | 'listen'>,
+  address: Address,
   cluster: string,
   note: string,
 ): string {
-  const secured = key === undefined ? [] : ['--key', key];
+  const secured = [...(key === undefined ? [] : ['--key', key]), ...(insecure ? ['--insecure'] : [])];
   const settings = config === undefined ? ['--data-dir', dataDir, ...secured] : ['--config', config];
   const start = [...ownCommand(), 'start', ...(uses_environment ? secured : settings)];
-  if (key === undefined && insecure === undefined && !isLoopback(listen)) {
-    standardError.write(`paxosd: ${noKeyWarning(address)}\n`);
-  }
   return (
     `${dataDir} is now the data directory of node ${formatAddress(address)} in ${cluster}.\n` +
     note +

@@ -62,6 +62,7 @@ interface Invitation {
   readonly id: number;
   readonly agents: readonly string[];
   readonly cluster?: string;
+  readonly nonce?: string;
   readonly before?: readonly Predecessor[];
   readonly membership: unknown;
 }
@@ -196,11 +197,11 @@ export async function acceptInvitation(
   { self, listen }: Pick<OwnAddress, 'self' | 'listen'>,
   text: string,
 ): Promise<number> {
-  const { id, cluster, before = [], ...invitation } = JSON.parse(text) as Invitation;
+  const { id, cluster, nonce, before = [], ...invitation } = JSON.parse(text) as Invitation;
   const membership = readMembership(invitation.membership);
   if (membership === undefined) throw failure('it runs an incompatible release: cannot parse its membership');
   const agents = invitation.agents.map((agent) => parseAddress(agent, '--join'));
-  await initialise(directory, { self, listen, agents, cluster, before, joined: { id, membership } });
+  await initialise(directory, { self, listen, agents, cluster, nonce, before, joined: { id, membership } });
   return id;
 }
 

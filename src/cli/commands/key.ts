@@ -83,7 +83,10 @@ function addClient(key: Command): void {
     )
     .argument('<name>', 'client name, used in logs and for revocation')
     .addOption(
-      new Option('--role <role>', 'permissions of the client; app allows it to register as the application')
+      new Option(
+        '--role <role>',
+        'permissions of the client; monitor sees no data, and app may stream the log and register as the application',
+      )
         .choices(ROLES)
         .makeOptionMandatory(),
     )

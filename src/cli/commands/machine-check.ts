@@ -11,7 +11,7 @@ import { OptionError } from '../../index.js';
 import { IgnoreRules } from '../../keep/fs/ignore.js';
 import { toBytePath } from '../../keep/fs/paths.js';
 import { statePathOf } from '../../keep/fs/state-directory.js';
-import { classifyKeepPaths, isDirectory, whyUnsupported } from '../../keep/program/paths/keep-paths.js';
+import { isDirectory, whyUnsupported } from '../../keep/program/paths/keep-paths.js';
 import { Program } from '../../keep/program/process/supervisor.js';
 import { resolveLinks } from '../../keep/sqlite/paths.js';
 import { programSupervision } from '../arguments/keep-flags.js';
@@ -44,9 +44,8 @@ async function programFault(flags: StartFlags): Promise<string | undefined> {
   return new Program(flags.run, '', () => undefined, programSupervision(flags)).fault();
 }
 
-function dataFault({ keep = [], keepIgnore = [] }: StartFlags): string | undefined {
-  const { directory, databases } = classifyKeepPaths(keep);
-  if (directory === undefined || databases.includes(directory)) return undefined;
+function dataFault({ keep: [directory] = [], keepIgnore = [] }: StartFlags): string | undefined {
+  if (directory === undefined) return undefined;
   const path = resolve(directory);
   try {
     if (pathExists(path)) {

@@ -1,5 +1,6 @@
 import { networkInterfaces } from 'node:os';
 import { NO_REQUEST } from '../../core/types/decree.js';
+import { errorText } from '../../core/types/errors.js';
 import { entry } from '../../core/types/ids.js';
 import { MessageType, type Message } from '../../core/types/message.js';
 import { textOf } from '../../core/types/value.js';
@@ -23,8 +24,14 @@ const MAX_REDIRECTS = 4;
 export type MembersResponse =
   /** `node` is the node that responded. */
   | { readonly ok: true; readonly value: string; readonly node: Address }
-  /** `is_absent`: the connection failed. `is_refused`: a node responded, but did not execute the request. */
-  | { readonly ok: false; readonly error: string; readonly is_absent?: true; readonly is_refused?: true };
+  /** `is_absent`: the connection failed. `is_refused`: a node responded, but did not execute the request. `is_leaderless`: for lack of a leader. */
+  | {
+      readonly ok: false;
+      readonly error: string;
+      readonly is_absent?: true;
+      readonly is_refused?: true;
+      readonly is_leaderless?: true;
+    };
 
 /** Long enough for an error that includes recovery commands. */
 const MAX_REFUSAL_LENGTH = 1_000;
@@ -94,6 +101,7 @@ async function requestVia(
         ok: false,
         error: advise(printable(answer.error, MAX_REFUSAL_LENGTH), credentials),
         is_refused: true,
+        ...(answer.error.startsWith(errorText('no-leader', '')) && { is_leaderless: true }),
       };
     }
     if (answer.type === MessageType.ClientRedirect && answer.leaderport !== '') {
@@ -105,7 +113,11 @@ async function requestVia(
     const error = `${formatAddress(target)} runs a release that does not support this command; upgrade it first`;
     return { ok: false, error, is_refused: true };
   }
-  return { ok: false, error: 'cannot find the leader: the nodes redirect to each other; try again' };
+  return {
+    ok: false,
+    error: 'cannot find the leader: the nodes redirect to each other; try again',
+    is_leaderless: true,
+  };
 }
 
 /** Resolves with the first message received. */
@@ -144,7 +156,7 @@ function requestOnce(
         const failure = `cannot connect (${reasonOf(error)}); specify the client address of a running node`;
         finish({ failure: tls_failure ?? failure, is_absent: tls_failure === undefined });
       })
-      .on('data', (chunk) => {
+      .on('data', (chunk: Buffer) => {
         input.put(chunk);
         take();
       })

@@ -17,7 +17,7 @@ export interface NewMemberFlags {
   readonly dataDir: string;
   readonly key?: string | undefined;
   readonly ignoreRunningMembers?: true;
-  /** No operator has decided that the original cluster is gone, so none of its members may be running. */
+  /** No operator has decided that the original cluster is gone, so it must have had one member, which is not running. */
   readonly restoreIfEmpty?: true;
 }
 
@@ -30,8 +30,8 @@ export async function createMember(
 ): ReturnType<typeof rebuild> {
   reachableMembers(listen, []);
   const keyring = key === undefined ? undefined : await readKeyring(key);
+  const memberships = sources.map(({ state }) => state.learner.membership);
   if (ignoreRunningMembers !== true) {
-    const memberships = sources.map(({ state }) => state.learner.membership);
     const running = await runningMembers(
       listen,
       memberships,
@@ -43,6 +43,10 @@ export async function createMember(
       throw new CommandFailure(restoreIfEmpty ? stillRunning(nodes) : splitWarning(listen, nodes));
     }
   }
+  const size = Math.max(
+    ...memberships.map(({ members }) => members.filter(({ role }) => role !== 'gone').length),
+  );
+  if (restoreIfEmpty && size > 1) throw new CommandFailure(severalMembers(size));
   const has_key = key !== undefined || sources.some(({ directory }) => needsKey(directory));
   return rebuild(sources, listen, dataDir, has_key, await readNote?.(), progress);
 }
@@ -51,6 +55,13 @@ function stillRunning(nodes: string): string {
   return (
     `--restore-if-empty: the cluster of this backup is still running at ${nodes}, and a restore would create a second one. ` +
     'To rejoin it, run "paxosd replace" and start this node with --join instead. Otherwise stop those nodes first'
+  );
+}
+
+function severalMembers(size: number): string {
+  return (
+    `--restore-if-empty: the cluster of this backup has ${size} members, which may be running although they are unreachable. ` +
+    'To rejoin it, run "paxosd replace" and start this node with --join instead. If all are lost, run "paxosd restore"'
   );
 }
 

@@ -11,11 +11,11 @@ import { isAccessible } from '../../common/path-errors.js';
 import { OptionError, type Address } from '../../index.js';
 import { readIdentity } from '../../journal/identity.js';
 import { identityPath } from '../../journal/segment.js';
-import { isLoopback } from '../../net/common/hosts.js';
 import type { BackupNote } from '../../server/backup/note.js';
 import { standardError } from '../../common/output.js';
 import { list } from '../../common/english-list.js';
-import { needsKey, noKeyWarning } from '../../cluster/endpoint/security.js';
+import { needsKey } from '../../cluster/endpoint/security.js';
+import { refuseUnsafe, whyExposed } from '../../options/unsafe-settings.js';
 import { backupKeyOption } from '../arguments/backup-flags.js';
 import { addDirectoryFlags } from '../arguments/node-flags.js';
 import { addressOf, wholeNumber } from '../arguments/values.js';
@@ -23,6 +23,7 @@ import { usesEnvironment } from '../config/environment.js';
 import { pathsFor } from '../derive/files.js';
 import { readProperties } from '../derive/unit.js';
 import { CommandFailure } from '../terminal/failure.js';
+import type { ProgressWatch } from '../terminal/progress.js';
 import { print } from '../terminal/print.js';
 import { commandLine, ownCommand } from '../terminal/shell.js';
 import {
@@ -38,6 +39,7 @@ import {
   extractDatabases,
   extractDirectory,
   hasProgram,
+  recoverDatabases,
   replayProgram,
   requireAbsent,
 } from './restore-files.js';
@@ -50,7 +52,7 @@ Nodes of the original cluster cannot take part in it. If --listen is the address
 
 const RESTORE_EXAMPLES = `
 Examples:
-  paxosd restore s3://acme/notes --at "2027-01-12 09:30" --database notes.db
+  paxosd restore s3://acme/notes --at "2027-01-12 09:30" --directory notes
   paxosd restore s3://acme/notes --at 10m-ago --listen 10.0.0.1:7001 --data-dir /var/lib/paxosd
   paxosd restore backup-monday --listen 10.0.0.1:7001 --config /etc/paxosd/notes.yaml
 ${NEXT_STEPS}
@@ -60,6 +62,7 @@ const RECOVER_EXAMPLES = `
 Examples:
   paxosd recover /var/lib/paxosd --listen 10.0.0.1:7001 --data-dir /var/lib/paxosd-new
   paxosd recover node-1 node-2 --listen 10.0.0.1:7001 --data-dir new
+  paxosd recover node-1 node-2 --database recovered/notes.db
 
 Use this after the permanent loss of a majority. Stop the remaining nodes and copy their data directories to one machine; each additional
 directory reduces the possible loss. If acknowledged requests may be missing, the command reports which entries are affected and
@@ -73,7 +76,7 @@ Exit codes: 0 success, 1 failure or refusal, 2 usage error.`;
  */
 const OWN_DATABASE =
   'There is no snapshot, so if the application has its own database, first move that away on every machine. ' +
-  'Otherwise it may skip new requests.\n';
+  'Otherwise the node does not serve.\n';
 
 /** The placeholder in the printed command if the cluster needs a key and `--key` was not given. */
 const UNKNOWN_KEY = 'KEY';
@@ -88,8 +91,11 @@ interface RebuildFlags {
   readonly config?: string;
 }
 
-interface RestoreFlags extends Partial<RebuildFlags>, SourceFlags {
+interface RecoverFlags extends Partial<RebuildFlags> {
   readonly database?: readonly string[];
+}
+
+interface RestoreFlags extends RecoverFlags, SourceFlags {
   readonly directory?: string;
 }
 
@@ -100,7 +106,7 @@ export function addRebuilding(program: Command): void {
     .command('recover')
     .summary('create a new cluster after the loss of a majority')
     .description(
-      'Create the data directory of a new single-member cluster from the directories of the remaining members.',
+      'Create the data directory of a new single-member cluster from the directories of the remaining members, or extract the databases of --keep FILE.',
     )
     .argument('<dir...>', 'data directories of stopped members')
     .option(
@@ -108,20 +114,24 @@ export function addRebuilding(program: Command): void {
       'proceed although entries from this index on may be missing',
       wholeNumber(0, Number.MAX_SAFE_INTEGER),
     );
-  recover.requiredOption('--listen <host:port>', 'address of the new member', addressOf('--listen'));
-  withFlags(recover, RECOVER_EXAMPLES).action(async (directories: string[], flags: RebuildFlags) => {
+  withFlags(recover, RECOVER_EXAMPLES).action(async (directories: string[], flags: RecoverFlags) => {
+    const { database, acceptLoss } = flags;
+    const target = database ?? memberFlags(recover, flags);
+    if (database !== undefined) refuseMemberFlags(recover);
+    requireAbsent(database ?? []);
     for (const directory of directories) {
       requireDirectory(directory, 'not a data directory', 'pass the --data-dir of each remaining node');
       await requireNoInnerDirectory(directory);
     }
-    const next_steps = await withSources(directories, (sources, progress) => {
+    const result = await withSources(directories, async (sources, progress) => {
       const recovered = recoverLog(sources);
-      if (!recovered.is_all && flags.acceptLoss !== recovered.known) {
+      if (!recovered.is_all && acceptLoss !== recovered.known) {
         throw new CommandFailure(lossWarning(recovered));
       }
-      return make(recover, sources, flags, progress);
+      if ('listen' in target) return make(recover, sources, target, progress);
+      return describeExtraction(target, await recoverDatabases(sources, target, progress));
     });
-    print(next_steps);
+    print(result);
   });
 }
 
@@ -146,29 +156,20 @@ function addRestore(program: Command): void {
     )
     .addOption(backupKeyOption())
     .option(
-      '--database <file>',
-      'write the database to this new file instead of creating a cluster; once for each --keep file',
-      (file: string, before?: readonly string[]) => [...(before ?? []), file],
-    )
-    .option(
       '--directory <dir>',
       'write the files of --keep DIR to this new or empty directory instead of creating a cluster',
-    )
-    .option('--listen <host:port>', 'address of the new member', addressOf('--listen'));
+    );
   withFlags(restore, RESTORE_EXAMPLES);
-  restore.options.find(({ long }) => long === '--data-dir')?.makeOptionMandatory(false);
   restore.action(async (backup: string, given: RestoreFlags) => {
     // A node's file has the key of its continuous backup, which a one-off backup does not use.
     const is_unused = isOneOffBackup(backup) && restore.getOptionValueSource('backupKey') === 'config';
     const flags = is_unused ? { ...given, backupKey: undefined } : given;
-    const { listen, dataDir } = flags;
-    if ((flags.database ?? flags.directory) !== undefined) return restoreFiles(backup, flags);
-    if (listen === undefined || dataDir === undefined) {
-      const flag = listen === undefined ? '--listen <host:port>' : '--data-dir <dir>';
-      return restore.error(`error: required option '${flag}' not specified`, {
-        code: 'commander.missingMandatoryOptionValue',
-      });
+    if ((flags.database ?? flags.directory) !== undefined) {
+      refuseMemberFlags(restore);
+      return restoreFiles(backup, flags);
     }
+    const member = memberFlags(restore, flags);
+    const { dataDir } = member;
     await requireEmptyTarget(dataDir);
     const next_steps = await withBackup(
       backup,
@@ -176,7 +177,7 @@ function addRestore(program: Command): void {
       scratchParent(dataDir),
       report,
       ({ source, point, progress }) =>
-        make(restore, [source], { ...flags, listen, dataDir }, progress, point && noteOfRestore(point)),
+        make(restore, [source], member, progress, point && noteOfRestore(point)),
     );
     // The progress display has ended, so the command to run is the last line.
     print(next_steps);
@@ -188,9 +189,9 @@ function report(line: string): void {
 }
 
 async function restoreFiles(backup: string, flags: RestoreFlags): Promise<void> {
-  const { database = [], directory, listen, dataDir } = flags;
-  if ((listen ?? dataDir) !== undefined || (directory !== undefined && database.length > 0)) {
-    throw new OptionError('choose one of --database, --directory, or --listen with --data-dir');
+  const { database = [], directory } = flags;
+  if (directory !== undefined && database.length > 0) {
+    throw new OptionError('choose --database or --directory');
   }
   const targets = directory === undefined ? database : [directory];
   if (directory === undefined) requireAbsent(database);
@@ -208,18 +209,48 @@ async function restoreFiles(backup: string, flags: RestoreFlags): Promise<void> 
       return [];
     },
   );
-  for (const path of journals) {
-    report(`Keep ${path} with its database. SQLite needs it to undo an interrupted transaction.`);
-  }
-  report(`Restored ${targets.join(', ')}.`);
+  print(describeExtraction(targets, journals));
+}
+
+function describeExtraction(targets: readonly string[], journals: readonly string[]): string {
+  const notes = journals.map(
+    (path) => `Keep ${path} with its database. SQLite needs it to undo an interrupted transaction.\n`,
+  );
+  return `${notes.join('')}Restored ${targets.join(', ')}.\n`;
+}
+
+/** Requires the flags that describe the new member. */
+function memberFlags(command: Command, flags: Partial<RebuildFlags>): RebuildFlags {
+  const { listen, dataDir } = flags;
+  if (listen !== undefined && dataDir !== undefined) return { ...flags, listen, dataDir };
+  const flag = listen === undefined ? '--listen <host:port>' : '--data-dir <dir>';
+  return command.error(`error: required option '${flag}' not specified`, {
+    code: 'commander.missingMandatoryOptionValue',
+  });
+}
+
+/** The values of a node's variables or file do not count, so that its machine can extract files too. */
+function refuseMemberFlags(command: Command): void {
+  if (['listen', 'dataDir'].every((key) => command.getOptionValueSource(key) !== 'cli')) return;
+  throw new OptionError('choose either files to write, or a new cluster with --listen and --data-dir');
 }
 
 function withFlags(command: Command, examples: string): Command {
-  command.option(
-    '--ignore-running-members',
-    'proceed although a running cluster counts the --listen address as its member',
-  );
-  return addDirectoryFlags(command).addHelpText('after', examples);
+  command
+    .option(
+      '--database <file>',
+      'write a database of --keep FILE (releases up to 1.1.0) to this new file instead of creating a cluster; once for each, in their order',
+      (file: string, before?: readonly string[]) => [...(before ?? []), file],
+    )
+    .option('--listen <host:port>', 'address of the new member', addressOf('--listen'))
+    .option(
+      '--ignore-running-members',
+      'proceed although a running cluster counts the --listen address as its member',
+    );
+  addDirectoryFlags(command)
+    .options.find(({ long }) => long === '--data-dir')
+    ?.makeOptionMandatory(false);
+  return command.addHelpText('after', examples);
 }
 
 /** Reports a mistyped path plainly, where `readIdentity` would warn about lost votes. */
@@ -246,7 +277,7 @@ async function requireNoInnerDirectory(directory: string): Promise<void> {
 
 function withSources<T>(
   directories: readonly string[],
-  use: (sources: readonly RecoverySource[], progress: ProgressSink) => Promise<T>,
+  use: (sources: readonly RecoverySource[], progress: ProgressWatch) => Promise<T>,
 ): Promise<T> {
   return withProgress(async (progress) => {
     const sources: RecoverySource[] = [];
@@ -271,14 +302,13 @@ async function make(
 ): Promise<string> {
   const { listen, dataDir, key, insecure, config } = flags;
   const had_key = sources.some(({ directory }) => needsKey(directory));
+  if (!had_key) refuseUnsafe(whyExposed(flags, listen));
   const { member, entries, warning } = await createMember(sources, flags, progress, () => note);
   if (warning !== undefined) standardError.write(`paxosd: ${warning}\n`);
   const secured = had_key || key !== undefined ? ['--key', key ?? UNKNOWN_KEY] : [];
+  if (insecure) secured.push('--insecure');
   const settings = config === undefined ? [] : ['--config', config];
   const next = commandLine([...ownCommand(), 'start', ...settings, '--data-dir', dataDir, ...secured]);
-  if (secured.length === 0 && insecure === undefined && !isLoopback(listen)) {
-    standardError.write(`paxosd: ${noKeyWarning(listen)}\n`);
-  }
   const has_program = sources.some((source) => hasProgram({ source }));
   const has_snapshot = (await entriesOfSnapshots(disk, dataDir)).length > 0;
   const created =
@@ -298,7 +328,7 @@ async function make(
   const legend = had_key && key === undefined ? `; ${UNKNOWN_KEY} is the cluster key file` : '';
   const others =
     config === undefined
-      ? ' with the other flags of the old nodes, such as --app, or --run, --keep and --front'
+      ? ' with the other flags of the old nodes, such as --backup-to, and --app, or --run, --keep and --front'
       : '';
   return `${created}Start it${others}${legend}:\n  ${next}\n`;
 }

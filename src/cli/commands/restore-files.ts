@@ -1,17 +1,20 @@
-/** Extracts a managed program's files from a backup, without a cluster. */
+/** Extracts a managed program's files from a backup or from data directories, without a cluster. */
 import { mkdir } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { integrityCheck, isSqliteFile } from '../../backup/integrity-check.js';
+import { rebuild } from '../../backup/rebuild.js';
+import { readRecoverySource, type RecoverySource } from '../../backup/recovery-source.js';
 import { replayReplica } from '../../backup/replay-replica.js';
 import { pathExists } from '../../common/file-io.js';
 import { removePartialOutput } from '../../common/partial-output.js';
 import { runSliced } from '../../keep/common/work.js';
-import { extractDatabase } from '../../keep/databases/extract-database.js';
+import { extractDatabase } from '../../backup/legacy/extract-database.js';
 import { writeFlat, type ExtractOptions } from '../../keep/checkout/extract.js';
 import { exportReplica } from '../../keep/replica/export.js';
 import type { Replica } from '../../keep/replica/replica.js';
 import { CommandFailure } from '../terminal/failure.js';
-import type { OpenBackup } from './backup-source.js';
+import type { ProgressWatch } from '../terminal/progress.js';
+import { closeSource, withScratch, type OpenBackup } from './backup-source.js';
 import { isReplicaVersion } from '../../core/types/app-version.js';
 
 export function hasProgram({ source }: Pick<OpenBackup, 'source'>): boolean {
@@ -26,11 +29,11 @@ interface Replayed {
   readonly options: ExtractOptions;
 }
 
-export async function replayProgram(backup: OpenBackup): Promise<Replayed> {
+export async function replayProgram(backup: Omit<OpenBackup, 'point'>): Promise<Replayed> {
   const { source, scratch, progress } = backup;
   if (!hasProgram(backup)) {
     throw new CommandFailure(
-      'cannot extract files: this is not the backup of a --keep cluster. Restore it with --data-dir',
+      'cannot extract files: this is not the data of a --keep cluster. Pass --listen and --data-dir instead',
     );
   }
   const replica = await replayReplica(source, scratch, progress.of('replaying the log', 'entries'));
@@ -64,25 +67,47 @@ export async function extractDatabases(
   const { databases, files: count } = replica.state;
   const files = databases ?? count;
   if (replica.log_contents === 'directory') {
-    throw new CommandFailure('cannot restore a single database: the backup has a directory. Use --directory');
+    throw new CommandFailure(
+      'cannot extract a single database: the cluster has replicated a directory. Use --directory for a backup, and --data-dir for data directories',
+    );
   }
   if (replica.log_contents === 'empty') {
     throw new CommandFailure('cannot restore: the program had no database at that time. Choose a later time');
   }
   if (files !== targets.length) {
     throw new CommandFailure(
-      `the backup has ${files} databases. Pass --database once for each, in the order of --keep`,
+      `the cluster has replicated ${files} ${files === 1 ? 'database' : 'databases'}. Pass --database once for each, in the order of --keep`,
     );
   }
   const published: string[] = [];
   try {
     for (const [number, target] of targets.entries()) {
+      await mkdir(dirname(target), { recursive: true });
       await runSliced(extractDatabase(replica.store, number, target, scratch, options, published));
     }
   } catch (error) {
     throw removePartialOutput(published, error);
   }
   return published.filter((path) => !targets.includes(path));
+}
+
+/** As `extractDatabases`, for the log that the data directories have together. They are not modified. */
+export function recoverDatabases(
+  sources: readonly RecoverySource[],
+  targets: readonly string[],
+  progress: ProgressWatch,
+): Promise<string[]> {
+  return withScratch(dirname(targets[0] ?? ''), async (scratch) => {
+    const directory = join(scratch, 'log');
+    // No node starts from this directory, so its address does not matter.
+    await rebuild(sources, { address: '127.0.0.1', port: '1' }, directory, false, undefined, progress);
+    const source = await readRecoverySource(directory, progress, { is_temporary: true });
+    try {
+      return await extractDatabases(await replayProgram({ source, scratch, progress }), targets);
+    } finally {
+      await closeSource(source);
+    }
+  });
 }
 
 /** Writes the directory of `--keep DIR`. The scratch directory must be on the file system of `target`. */

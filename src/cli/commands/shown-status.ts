@@ -65,7 +65,6 @@ export const shownStatus: Reader<unknown> = object({
   security: optional(
     object({
       key: textOrNull,
-      is_open: falseByDefault,
       unsealed: texts,
       keys: countsByName,
       plain: texts,
@@ -130,6 +129,7 @@ export const shownView: Reader<unknown> = object({
   plots: object({ median_ms: PLOTS.median_ms }),
   backup_state: optional(object({ url: text, lag_ms: number, verified_ms_ago: numberOrNull })),
   versions: optional(texts),
+  audit: optional(object({ text, notes: texts })),
   placement: optional(text),
   alarms: optional(text),
   calls: optional(text),

@@ -14,11 +14,11 @@ import { openStore } from '../../object-store/open-store.js';
 import { createStoreDirectory } from '../../object-store/directory-store.js';
 import { describeError, hasCode } from '../../common/errors.js';
 import { pathExists } from '../../common/file-io.js';
-import { OptionError, type Address } from '../../index.js';
-import { initialise, requireInitialisable } from '../../journal/identity.js';
+import { OptionError, type Address, type AgentOptions } from '../../index.js';
+import { requireInitialisable } from '../../journal/identity.js';
 import { lockDirectory } from '../../journal/lock.js';
 import { identityPath } from '../../journal/segment.js';
-import { readBackupNote } from '../../server/backup/note.js';
+import { readBackupNote, whyBackupIsMissing } from '../../server/backup/note.js';
 import type { BackupOptions } from '../../options/backup-options.js';
 import { reachableMembers } from '../arguments/values.js';
 import { CommandFailure } from '../terminal/failure.js';
@@ -42,6 +42,11 @@ export function protectCredentials(urls: readonly (string | true | undefined)[],
   log('info', 'backup-credentials', text);
 }
 
+/** Lets `config check` predict the node's refusal. The node itself reports an unreadable data directory. */
+export async function whyBackupIsForgotten(options: AgentOptions): Promise<string | undefined> {
+  return whyBackupIsMissing(await readBackupNote(options.data_dir).catch(() => ({})), options);
+}
+
 /** Tests a store that this node has not used before, and restores an empty data directory if requested. */
 export async function prepareBackup(
   flags: Flags,
@@ -61,12 +66,9 @@ export async function prepareBackup(
   const refuse = (error: unknown): never => {
     throw new CommandFailure(`--backup-to: ${describeError(error)}`);
   };
-  if (archive.store.is_directory === true && (await createStoreDirectory(url).catch(refuse)) && restores) {
-    const text =
-      `created ${url}, which did not exist. ` +
-      `If its file system is not mounted, stop this node, move ${data_dir} away, mount it and start again. ` +
-      'Retain that directory, which has any writes since this start';
-    log('warn', 'backup-restore', text);
+  if (archive.store.is_directory === true) {
+    if (restores && !pathExists(url)) throw noBackup(url);
+    await createStoreDirectory(url).catch(refuse);
   }
   const catalog = await testStore(archive, retain_ms !== Infinity).catch(refuse);
   if (key !== undefined) {
@@ -77,8 +79,16 @@ export async function prepareBackup(
     );
   }
   if (!restores) return;
-  const has_backup = (await automaticRestorePoint(archive, catalog)) !== undefined;
-  await (has_backup ? restore(flags, archive, key_file, log) : create(flags, log));
+  if ((await automaticRestorePoint(archive, catalog)) === undefined) throw noBackup(url);
+  await restore(flags, archive, key_file, log);
+}
+
+/** An empty store may be mistyped or unmounted, so it is no evidence of a first start. */
+function noBackup(url: string): CommandFailure {
+  return new CommandFailure(
+    `--restore-if-empty: there is no backup at ${url}. Check the URL, and that a directory is mounted. ` +
+      'For a new cluster, run "paxosd init" before the first start',
+  );
 }
 
 /** A new key cannot read an existing backup, so creating one is advised only for an empty store. */
@@ -92,29 +102,15 @@ async function keyAdvice(url: string): Promise<string> {
     : `. ${url} contains a backup, which needs its original key`;
 }
 
-function addressesOf({ listen = DEFAULT_NODE, address: self = listen }: Flags): {
-  self: Address;
-  listen: Address;
-} {
-  reachableMembers(self, []);
-  return { self, listen };
-}
-
-async function create(flags: Flags, log: Log): Promise<void> {
-  const { self, listen } = addressesOf(flags);
-  await initialise(flags.dataDir, { self, listen, agents: [self] });
-  log('info', 'backup-restore', 'the store contains no backup; created a single-node cluster');
-}
-
 async function restore(
   flags: Flags,
   archive: Archive,
   key_file: string | undefined,
   log: Log,
 ): Promise<void> {
-  const { dataDir: data_dir, key } = flags;
+  const { dataDir: data_dir, key, listen = DEFAULT_NODE, address: self = listen } = flags;
   const { url } = archive.store;
-  const { self } = addressesOf(flags);
+  reachableMembers(self, []);
   const report = (line: string): void => log('info', 'backup-restore', line);
   if (!pathExists(data_dir)) await requireInitialisable(data_dir);
   const lock = await lockDirectory(data_dir);

@@ -1,11 +1,8 @@
 /** The part of `paxosd start` that runs a program (`--run`). */
 import { resolve } from 'node:path';
 import type { Log } from '../../common/logging.js';
-import { removeFence } from '../../keep/legacy/fence.js';
 import { ProgramManager } from '../../keep/program-manager.js';
 import { unescapePattern } from '../../keep/program/paths/ignore-flag.js';
-import { classifyKeepPaths } from '../../keep/program/paths/keep-paths.js';
-import { resolveLinks } from '../../keep/sqlite/paths.js';
 import { DEFAULT_START_TIMEOUT_MS } from '../../options/options.js';
 import {
   maxConnections,
@@ -13,7 +10,6 @@ import {
   replicaDirectory,
   type KeepFlags,
 } from '../arguments/keep-flags.js';
-import { joinsLocalCluster } from '../arguments/local-cluster.js';
 import { proxySettings } from '../arguments/proxy-flags.js';
 
 /**
@@ -26,22 +22,13 @@ export function programManagerFrom(
   own_directories: readonly string[],
   log: Log,
 ): ProgramManager | undefined {
-  const { keep, run, front, startTimeoutMs = DEFAULT_START_TIMEOUT_MS } = flags;
-  if (keep === undefined || run === undefined || front === undefined) return undefined;
-  for (const path of keep) removeFence(resolveLinks(path));
-  const { databases, directory } = classifyKeepPaths(keep);
+  const { keep: [directory] = [], run, front, startTimeoutMs = DEFAULT_START_TIMEOUT_MS } = flags;
+  if (directory === undefined || run === undefined || front === undefined) return undefined;
   const patterns = flags.keepIgnore ?? [];
-  const is_shared =
-    flags.keepShared === true ||
-    (directory !== undefined && joinsLocalCluster(resolveLinks(directory), resolveLinks(data_dir)));
+  const is_shared = flags.keepShared === true;
   return new ProgramManager({
     replica_dir: replicaDirectory(data_dir),
-    files: databases.map((file) => resolve(file)),
-    names: databases,
-    directory:
-      directory === undefined
-        ? undefined
-        : { path: resolve(directory), patterns, has_adopt_flag: flags.keepAdopt === true },
+    directory: { path: resolve(directory), patterns, has_adopt_flag: flags.keepAdopt === true },
     ignored: [...new Set([...patterns, ...patterns.map(unescapePattern), ...own_directories])].map((file) =>
       resolve(file),
     ),

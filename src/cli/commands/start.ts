@@ -8,19 +8,32 @@ import {
   type AgentOptions,
   type Log,
 } from '../../index.js';
+import { readIdentity } from '../../journal/identity.js';
 import { commandOptions } from '../../keep/program/process/supervisor.js';
 import { checkCommand } from '../../process/app-command.js';
 import { commandOf } from '../../app/runtime/runner/app-program.js';
 import { parseCalls } from '../../app/calls/programs.js';
+import { refuseUnsafe, unsafeOptions, whyExposed } from '../../options/unsafe-settings.js';
 import { checkOptions } from '../../server/check-options.js';
 import { levelFrom } from '../../common/log.js';
 import { standardError } from '../../common/output.js';
 import { Exit, exitCodeOf } from '../terminal/failure.js';
 import { configureHeap } from '../../common/heap.js';
-import { backupDirectories, backupOptions, type BackupFlags } from '../arguments/backup-flags.js';
-import { checkPaths } from '../arguments/literal-paths.js';
+import {
+  backupDirectories,
+  backupOptions,
+  whyUnencrypted,
+  type BackupFlags,
+} from '../arguments/backup-flags.js';
 import { addNodeFlags, agentOptionsFrom, type NodeFlags } from '../arguments/node-flags.js';
-import { checkKeepFlags, replicaOptions, type KeepFlags } from '../arguments/keep-flags.js';
+import {
+  checkKeepFlags,
+  replicaOptions,
+  whyDataIsRefused,
+  whyKeepIsRefused,
+  type KeepFlags,
+} from '../arguments/keep-flags.js';
+import { whyModeIsMissing } from '../arguments/proxy-flags.js';
 import { barOn, throttled, linesIn, ProgressWatch, type Display } from '../terminal/progress.js';
 import {
   exitOnUncaught,
@@ -38,7 +51,8 @@ import type { FlagValues } from '../arguments/flag.js';
 import { autoInit, checkAutoInit } from './auto-init.js';
 import { joinCluster } from './join.js';
 import { withOwnFronts } from './own-address.js';
-import { prepareBackup, protectCredentials } from './start-backup.js';
+import { prepareBackup, protectCredentials, whyBackupIsForgotten } from './start-backup.js';
+import { exposedSecrets } from './secret-files.js';
 import { sharedStartFlags } from './start-line.js';
 import type { MembershipFlags } from '../arguments/membership-flags.js';
 import { nodeOptions } from '../config/config-flag.js';
@@ -79,7 +93,7 @@ export function addStart(program: Command): Command {
     .action(async (_: readonly string[], flags: StartFlags) => {
       const start_flags = sharedStartFlags(command, takeProgramCommand(command));
       const variable_warnings = consumeVariables(command, nodeOptions(program));
-      process.exit(await start(flags, start_flags, checkPaths(command), variable_warnings));
+      process.exit(await start(flags, start_flags, variable_warnings));
     });
 }
 
@@ -91,12 +105,27 @@ export async function startOptions(flags: StartFlags): Promise<AgentOptions> {
   const { dataDir: data_dir } = flags;
   checkKeepFlags(flags);
   checkAutoInit(flags);
-  const options = { ...agentOptionsFrom(flags), ...backupOptions(flags, data_dir), data_dir };
+  // The node itself reports a missing or damaged identity.
+  const identity = await readIdentity(data_dir).catch(() => undefined);
+  const awaits_voter = identity?.awaits_voter === true && flags.serveAlone !== true;
+  const options = { ...agentOptionsFrom(flags), ...backupOptions(flags, data_dir), awaits_voter, data_dir };
   if (flags.restoreIfEmpty && flags.join !== undefined) {
     throw new OptionError(
-      '--restore-if-empty: cannot be combined with --join, because it creates a single-node cluster',
+      '--restore-if-empty: cannot be combined with --join, because it restores a single-node cluster',
     );
   }
+  // This precedes a join, because a member that is added but cannot start blocks other membership changes.
+  const own_addresses = flags.listen === undefined ? [flags.address, ...(flags.join ?? [])] : [flags.listen];
+  refuseUnsafe(
+    whyExposed(options, ...own_addresses),
+    ...unsafeOptions(options),
+    ...(await exposedSecrets(options)),
+    whyModeIsMissing(flags),
+    whyUnencrypted(flags),
+    await whyBackupIsForgotten(options),
+    whyKeepIsRefused(flags),
+    whyDataIsRefused(data_dir),
+  );
   checkOptions(options);
   const managed = {
     '--run': flags.run,
@@ -120,7 +149,6 @@ export async function startOptions(flags: StartFlags): Promise<AgentOptions> {
 async function start(
   flags: StartFlags,
   start_flags: readonly string[] | undefined,
-  path_warnings: readonly string[],
   variable_warnings: readonly string[],
 ): Promise<Exit> {
   const options = await startOptions(flags);
@@ -133,7 +161,6 @@ async function start(
   logWarnings(logger);
   ignoreFileSizeSignal();
   const log = logThrough(logger);
-  for (const text of path_warnings) log('warn', 'path-literal', text);
   for (const text of variable_warnings) log('warn', 'unknown-variable', text);
   const manager = flags.supervised ? undefined : serviceManager(log);
   const progress = new ProgressWatch(displayFor(flags, log));

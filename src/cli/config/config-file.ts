@@ -1,9 +1,8 @@
-import { isUtf8 } from 'node:buffer';
 import { createReadStream } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
 import type { ErrorCode } from 'yaml';
 import { errorCode } from '../../common/errors.js';
-import { decodeTextFile, isUtf16, UTF16_ERROR } from '../../common/text-file.js';
+import { decodeTextFile } from '../../common/text-file.js';
 import { OptionError } from '../../index.js';
 
 /** Far more than all settings with their comments. It bounds the read of a file named by mistake. */
@@ -53,23 +52,18 @@ export async function readSettings(path: string): Promise<Setting[]> {
 /** Parses the contents of the configuration file `path`, which need not exist yet. */
 export async function settingsIn(bytes: Buffer, path: string): Promise<Setting[]> {
   if (bytes.length > MAX_FILE_BYTES) throw new OptionError(`${path} is too large for a configuration file`);
-  if (isUtf16(bytes)) throw new OptionError(`${path} ${UTF16_ERROR}`);
-  for (const [i, line] of bytes
-    .toString('latin1')
-    .split(/\r\n?|\n/)
-    .entries()) {
-    const fault = faultOfLine(Buffer.from(line, 'latin1'));
+  const text = decodeTextFile(bytes, (fault) => new OptionError(`${path} ${fault}`));
+  for (const [i, line] of text.split('\n').entries()) {
+    const fault = faultOfLine(line);
     if (fault !== undefined) throw new OptionError(`${path}:${i + 1}: ${fault}`);
   }
-  return parseSettings(decodeTextFile(bytes), path);
+  return parseSettings(text, path);
 }
 
 /**
  * Detects the accidents of editors and of copying from a page, which YAML would misread or report obscurely.
  */
-function faultOfLine(bytes: Buffer): string | undefined {
-  if (!isUtf8(bytes)) return 'the line is not UTF-8; save the file as UTF-8';
-  const line = decodeTextFile(bytes);
+function faultOfLine(line: string): string | undefined {
   if (line.startsWith('```')) return 'the line is a Markdown code fence; remove it';
   const [invisible] = /[\0\u00A0\u200B\u202F\uFEFF]/.exec(line.replace(/^\s*#.*/, '')) ?? [];
   const code = invisible?.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0');

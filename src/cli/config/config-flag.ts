@@ -186,9 +186,11 @@ function excludes(option: Option, other: Option): boolean {
  */
 export function withConfigLine(program: Command, error: unknown): unknown {
   if (!(error instanceof Error)) return error;
-  const setting = program.commands
-    .flatMap((command) => APPLIED.get(command) ?? [])
-    .find(({ option }) => error.message.startsWith(`${option.long}: `));
-  if (setting !== undefined) error.message = `${setting.where}: ${error.message.slice('--'.length)}`;
+  const settings = program.commands.flatMap((command) => APPLIED.get(command) ?? []);
+  const withLine = (text: string): string => {
+    const setting = settings.find(({ option }) => text.startsWith(`${option.long}: `));
+    return setting === undefined ? text : `${setting.where}: ${text.slice('--'.length)}`;
+  };
+  error.message = error.message.split('\n').map(withLine).join('\n');
   return error;
 }

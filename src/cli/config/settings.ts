@@ -1,12 +1,16 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Command, Option } from 'commander';
+import { distance } from 'fastest-levenshtein';
 import { describeError } from '../../common/errors.js';
 import { OptionError } from '../../index.js';
 import { joinWords } from '../../process/shell-words.js';
 import type { Located, Setting } from './config-file.js';
 
-/** Flags that must be typed each time. A stored `bootstrap` would create a cluster on every machine. */
-const COMMAND_LINE_ONLY: ReadonlySet<string> = new Set(['config', 'bootstrap']);
+/**
+ * Flags that must be typed each time. A stored `bootstrap` would create a cluster on every machine, and a stored
+ * `app-adopt` would accept the database of another log after every restore.
+ */
+const COMMAND_LINE_ONLY: ReadonlySet<string> = new Set(['config', 'bootstrap', 'app-adopt']);
 
 /** A misspelt name is at most this many edits away from the suggested one. */
 const MAX_EDITS = 2;
@@ -100,25 +104,10 @@ function whyUnknown(name: string, options: readonly Option[]): string {
     return `${name} cannot be set in a file; pass --${name} on the command line`;
   }
   const [nearest] = options
-    .map((option) => ({ name: option.name(), edits: editDistance(name.toLowerCase(), option.name()) }))
+    .map((option) => ({ name: option.name(), edits: distance(name.toLowerCase(), option.name()) }))
     .filter(({ edits }) => edits <= MAX_EDITS)
     .sort((a, b) => a.edits - b.edits);
   const remedy =
     nearest === undefined ? '"paxosd config template" lists all' : `did you mean ${nearest.name}?`;
   return `unknown setting "${name}"; ${remedy}`;
-}
-
-/** The Levenshtein distance. */
-function editDistance(a: string, b: string): number {
-  let row = Array.from({ length: b.length + 1 }, (_, j) => j);
-  for (let i = 0; i < a.length; i++) {
-    let diagonal = i;
-    let left = i;
-    row = row.map((above, j) => {
-      left = j === 0 ? i + 1 : Math.min(left + 1, above + 1, diagonal + Number(a[i] !== b[j - 1]));
-      diagonal = above;
-      return left;
-    });
-  }
-  return row.at(-1) ?? 0;
 }

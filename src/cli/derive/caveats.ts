@@ -106,7 +106,7 @@ function networkCaveats({ main }: Service): string[] {
   const exposed = exposedAddresses(main).map(formatAddress);
   if (exposed.length > 0) {
     caveats.push(
-      `The program listens on ${exposed.join(', ')}, where clients bypass the proxy. Bind it to 127.0.0.1.`,
+      `The program listens on ${exposed.join(', ')}, where clients bypass the proxy. Bind it to 127.0.0.1, or the node does not run it.`,
     );
   }
   if (main.other_sockets.length > 0) {

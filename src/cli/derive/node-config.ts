@@ -2,6 +2,9 @@
  * Generates the YAML file. A setting that could not be determined has no value, which `paxosd start` rejects.
  */
 import { formatAddress, type Address } from '../../index.js';
+import type { ProxyPorts } from '../../keep/program-manager.js';
+import { isLoopback } from '../../net/common/hosts.js';
+import { readFront } from '../arguments/keep-flags.js';
 import { joinWords } from '../../process/shell-words.js';
 import { REPLACEABLE } from '../config/config-file.js';
 import { caveatsOf } from './caveats.js';
@@ -57,7 +60,7 @@ export async function nodeConfig(
     ...lateFileSettings(service, data.chosen?.path),
     ...preStartSettings(service),
     ...keepSettings(data, main.pid),
-    ...proxySettings(await proxiedPorts({ ...main, listeners }, used, needs_probe)),
+    ...proxySettings(await proxiedPorts({ ...main, listeners }, used, needs_probe), fronts.map(readFront)),
   ];
   const header = [
     comment(
@@ -66,8 +69,7 @@ export async function nodeConfig(
     ...undecidedSettings(service, data.chosen?.path).map(decisionComment),
     ...caveatsOf(service, data.chosen?.path).map((caveat) => comment(caveat, '- ')),
   ].join('\n');
-  // The command may have secret arguments. The override gives the file to the program's group.
-  return { ...configFile(name, header, withTyped(derived, typed), cluster), mode: 0o640 };
+  return configFile(name, header, withTyped(derived, typed), cluster);
 }
 
 /** Returns the file for a program or an application whose settings were all typed. */
@@ -89,10 +91,11 @@ function configFile(
   program: readonly Setting[],
   cluster: readonly Setting[],
 ): NodeConfig {
-  const settings = [...program, ...retrySettings(program), ...cluster];
+  const settings = [...program, ...cluster];
   return {
     path: pathsFor(name).config,
-    mode: 0o644,
+    // The command may have secret arguments. The unit gives the file to the program's group.
+    mode: 0o640,
     text: `${header}\n${settings.map((one) => format(one, one.value)).join('')}`,
     shown: `${header}\n${settings.map((one) => format(one, one.shown ?? one.value)).join('')}`,
     missing: settings.filter(({ value }) => value === undefined),
@@ -137,13 +140,6 @@ function clusterSettings(name: string, join: readonly Address[], used: Set<numbe
     { name: 'data-dir', value: paths.data, evidence: `The StateDirectory of paxosd@${name}.` },
     { name: 'log-format', value: 'pretty', evidence: 'Text for journalctl. A log collector may need json.' },
   ];
-}
-
-/** The setting accompanies every `front-mode`, so that it applies if the user changes that to HTTP. */
-function retrySettings(settings: readonly Setting[]): Setting[] {
-  if (valuesOf(settings, 'front-mode').length === 0) return [];
-  const evidence = "In HTTP mode, a write that is repeated after a crash could undo another client's.";
-  return [{ name: 'front-retry', value: 'reads', evidence }];
 }
 
 function format({ name, evidence, is_replaceable }: Setting, value: Setting['value']): string {
@@ -237,7 +233,8 @@ function keepSettings({ chosen, candidates }: DataDirectory, pid: number): Setti
   return value.length === 0 ? [keep] : [keep, { name: 'keep-ignore', value, evidence }];
 }
 
-function proxySettings(ports: readonly ProxiedPort[]): Setting[] {
+/** `typed` are the values of `--front`, if the user has given any. */
+function proxySettings(ports: readonly ProxiedPort[], typed: readonly ProxyPorts[]): Setting[] {
   if (ports.length === 0) {
     const evidence =
       'HOST:PROXY_PORT=PROGRAM_PORT. The program has no TCP port that is reachable on loopback.';
@@ -248,17 +245,29 @@ function proxySettings(ports: readonly ProxiedPort[]): Setting[] {
     value: ports.map(({ port, proxy_port }) => `127.0.0.1:${proxy_port}=${port}`),
     evidence:
       `The program listens on TCP port ${ports.map(({ port }) => port).join(', ')}. For remote clients, change ` +
-      '127.0.0.1 to 0.0.0.0, but only if the program authenticates local connections: every client appears as one.',
+      '127.0.0.1 to 0.0.0.0, but only if the program authenticates local connections: every client appears as one.' +
+      (ports.some(({ is_http }) => is_http === undefined)
+        ? ' --probe tests for HTTP, with which a switchover fails no request.'
+        : ''),
   };
-  const results = ports.map(
-    ({ port, is_http }) => `port ${port} ${is_http ? 'served HTTP' : 'did not serve HTTP, or also HTTP/2'}`,
-  );
+  const isOpenTcp = ({ listen, port }: ProxyPorts): boolean =>
+    !isLoopback(listen) && ports.some((one) => one.port === port && one.is_http !== true);
+  const open = typed.find(isOpenTcp);
+  if (open !== undefined) {
+    const evidence =
+      `Port ${open.port} did not serve plain HTTP. In the mode tcp, the program sees all clients as localhost, and ` +
+      'gives them any access that it grants to localhost. The modes proxy-v1 and proxy-v2 pass on their addresses.';
+    return [front, { name: 'front-mode', evidence }];
+  }
+  // Only the user chooses tcp. On loopback it is the default, and at another address the node then asks for it.
+  const http_ports = ports.filter(({ is_http }) => is_http === true).map(({ port }) => port);
+  if (http_ports.length === 0) return [front];
   const mode = {
     name: 'front-mode',
-    value: ports.map(({ port, is_http }) => `${port}=${is_http ? 'http' : 'tcp'}`),
-    evidence: ports.some(({ is_http }) => is_http === undefined)
-      ? 'The protocol is unknown, and tcp suits all. --probe tests for HTTP, with which a switchover fails no request.'
-      : `In the probe, ${results.join(', ')}.`,
+    value: http_ports.map((port) => `${port}=http`),
+    evidence:
+      `In the probe, port ${http_ports.join(', ')} served HTTP. Unless the program reads X-Forwarded-For, it sees all ` +
+      'clients as localhost, and gives them any access that it grants to localhost.',
   };
   return [front, mode];
 }

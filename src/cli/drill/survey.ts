@@ -1,6 +1,5 @@
 /** Decides from the members' own reports whether a cluster can be drilled, and what the drill would cover. */
 import { pairText, type MemberList, type MemberStatus } from '../../cluster/members/member-list.js';
-import { whyTooOldForCrash } from '../../cluster/program/node/switchover.js';
 import { readAddress } from '../../core/types/address.js';
 import { formatAddress, type Address } from '../../index.js';
 import { isLoopback, isWildcard } from '../../net/common/hosts.js';
@@ -40,8 +39,6 @@ export function targetsOf(survey: Survey, primary: MemberStatus): MemberStatus[]
 /** Returns an obstacle that does not end by itself, or undefined. */
 export function whyUnsupported(survey: Survey): string | undefined {
   const { list, node } = survey;
-  const too_old = whyTooOldForCrash(list.members);
-  if (too_old !== undefined) return too_old;
   if (list.has_program !== true) {
     return 'this cluster has no managed program (--run). To test an application (--app), use "paxosd conform"';
   }

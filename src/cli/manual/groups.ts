@@ -13,7 +13,7 @@ export const COMMAND_GROUPS: Groups = {
   'Operate a program (--run)': 'drill move-program exec copy',
   'Back up and restore': 'backup restore recover',
   'Change the members': 'add remove replace move transfer-leader',
-  'Operate an application (--app)': 'rehearse rewrite skip post',
+  'Operate an application (--app)': 'audit rehearse accept-version rewrite skip post',
   'Diagnose and test': 'journal record replay bench conform lab',
 };
 

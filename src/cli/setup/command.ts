@@ -12,12 +12,12 @@ import { isatty } from 'node:tty';
 import { Option, type Command } from 'commander';
 import { describeError } from '../../common/errors.js';
 import { pathExists } from '../../common/file-io.js';
-import { decodeTextFile, isUtf16, UTF16_ERROR } from '../../common/text-file.js';
+import { decodeTextFile } from '../../common/text-file.js';
 import { OptionError } from '../../index.js';
 import { isWildcard } from '../../net/common/hosts.js';
 import { hideOutput } from '../commands/key.js';
 import { hasIdentity } from '../commands/join.js';
-import { isOwnFlag } from '../arguments/node-flags.js';
+import { flagNamed, isOwnFlag } from '../arguments/node-flags.js';
 import { pathsFor } from '../derive/files.js';
 import type { Setting } from '../derive/node-config.js';
 import { CommandFailure } from '../terminal/failure.js';
@@ -29,8 +29,8 @@ import { requireSystemd } from './machine.js';
 import {
   addClusterFlags,
   clusterOperation,
+  importOptionsOf,
   repeated,
-  runOptionsOf,
   type ClusterFlags,
 } from './remote/commands.js';
 import { createCluster } from './remote/create.js';
@@ -60,8 +60,10 @@ const SETTINGS: Readonly<Record<string, string>> = {
   keep: "absolute path of the directory with all of the program's data",
   'keep-ignore': 'pattern for files that need not be replicated; repeatable',
   front: "proxy listen address and the program's local port; repeatable",
-  'front-mode': 'proxy mode, such as http (default: tcp; for a service, the result of a probe of each port)',
+  'front-mode':
+    'proxy mode, such as http; required unless --front is on loopback, or a service responds to a probe for HTTP',
   'pre-start': 'command that must succeed on the primary before each start of the program',
+  'program-port-blocked': 'allow the program to listen beyond loopback, because a firewall blocks its port',
   'health-url': 'path or URL of a health check for the program',
   app: 'deterministic application, in place of --run; it runs in /srv/NAME',
 };
@@ -95,6 +97,10 @@ export function addSetup(program: Command, start: Command): void {
       'setting of the service to drop, if the command asks for a decision on it; repeatable',
       repeated,
     )
+    .option(
+      '--accept-different-files',
+      "set up a machine although the program's files differ from those of the others",
+    )
     .option('--all', 'set up every machine of --join, through ssh')
     .addOption(
       new Option(
@@ -112,8 +118,11 @@ export function addSetup(program: Command, start: Command): void {
   addClusterFlags(setup, [...first_only, 'export', 'import']);
   setup.addHelpText('after', EXAMPLES).action((target: string, flags: SetupFlags) => {
     const typed = options.flatMap((option): Setting[] => {
-      const value = setup.getOptionValue(option.attributeName()) as Setting['value'];
-      return value === undefined ? [] : [{ name: option.name(), value, evidence: `From ${option.long}.` }];
+      const value = setup.getOptionValue(option.attributeName()) as Setting['value'] | true;
+      if (value === undefined) return [];
+      return [
+        { name: option.name(), value: value === true ? 'true' : value, evidence: `From ${option.long}.` },
+      ];
     });
     return runSetup(program, target, typed, flags);
   });
@@ -156,19 +165,20 @@ function setUpAll(
   if (join === undefined) {
     throw new OptionError('--all: requires --join, with the node addresses of all machines');
   }
-  const words = [
-    target,
-    ...typed.flatMap(({ name, value = [] }) => [value].flat().map((text) => `--${name}=${text}`)),
-    ...(flags.omit ?? []).map((name) => `--omit=${name}`),
-  ];
+  const wordsOf = ({ name, value = [] }: Setting): string[] =>
+    flagNamed('start', `--${name}`)?.value === undefined
+      ? [`--${name}`]
+      : [value].flat().map((text) => `--${name}=${text}`);
+  const words = [target, ...typed.flatMap(wordsOf), ...(flags.omit ?? []).map((name) => `--omit=${name}`)];
   return withMachines(nameFor(target), flags.ssh, (machines) =>
-    createCluster(machines, join, words, runOptionsOf(flags)),
+    createCluster(machines, join, words, importOptionsOf(flags)),
   );
 }
 
 /** Returns a flag that validates its values as `model` does, and retains their text. */
 function settingOption(model: Option): Option {
   const name = model.name();
+  if (model.isBoolean()) return new Option(model.flags, SETTINGS[name]);
   const flags = name === 'keep' ? '--keep <dir>' : model.flags;
   return new Option(flags, SETTINGS[name]).argParser((text, before?: string | string[]) => {
     model.parseArg?.(text, undefined);
@@ -194,8 +204,7 @@ async function readInput(file: string): Promise<string> {
       throw new OptionError(`--import: cannot read ${file}: ${describeError(error)}`);
     },
   );
-  if (isUtf16(bytes)) throw new OptionError(`--import: the input ${UTF16_ERROR}`);
-  return decodeTextFile(bytes);
+  return decodeTextFile(bytes, (fault) => new OptionError(`--import: the input ${fault}`));
 }
 
 async function exportInstallation(program: Command, name: string): Promise<void> {

@@ -1,8 +1,6 @@
 /** Shows a plan, obtains the user's consent, and executes it. */
-import { standardError } from '../../common/output.js';
 import { OptionError } from '../../index.js';
 import { createFiles } from '../derive/files.js';
-import { paragraph } from '../terminal/columns.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { print, printed } from '../terminal/print.js';
 import { isYes, Prompt } from '../terminal/prompt.js';
@@ -21,19 +19,10 @@ export function planText(summary: string, steps: readonly Step[]): string {
   ].join('');
 }
 
-/** Each line of `warning` is one finding. */
-export function warn(warning: string | undefined): void {
-  for (const line of warning?.split('\n') ?? []) standardError.write(paragraph(line, 'WARNING: '));
-}
-
-/** Follows a plan. With `yes`, the user has accepted it and its warning in advance. */
-export async function confirm(warning: string | undefined, yes: boolean): Promise<void> {
-  warn(warning);
-  if (!yes) await requireConsent(`Execute this plan${warning === undefined ? '' : ' despite the warning'}?`);
-}
-
-async function requireConsent(question: string): Promise<void> {
-  const has_consent = await ask(question);
+/** Follows a plan. With `yes`, the user has accepted it in advance. */
+export async function confirm(yes: boolean): Promise<void> {
+  if (yes) return;
+  const has_consent = await ask('Execute this plan?');
   if (has_consent === undefined) {
     throw new OptionError(
       'there is no terminal to confirm the plan. Nothing was changed. Add --yes to execute it',

@@ -85,7 +85,8 @@ async function checkProgramFlags(name: string, flags: StartFlags, omit: readonly
     );
   }
   if (omit.length > 0) throw new OptionError(`--omit: applies only to a service, such as ${name}.service`);
-  await startOptions({ ...flags, dataDir: pathsFor(name).data });
+  const { data: dataDir, key } = pathsFor(name);
+  await startOptions({ ...flags, dataDir, key });
 }
 
 /** The same command on every machine must not create several clusters. */

@@ -1,6 +1,7 @@
 /** Installs a node on this machine: inspects it, plans, asks, executes, and waits for the member. */
 import assert from 'node:assert';
 import type { Command } from 'commander';
+import { describeError } from '../../common/errors.js';
 import { ownCredentials } from '../../keys/credentials.js';
 import { readKeyring } from '../../keys/key-file.js';
 import { DEFAULT_START_TIMEOUT_MS } from '../../options/options.js';
@@ -17,18 +18,19 @@ import type { ShownView } from '../terminal/status-details.js';
 import { summaryText } from '../terminal/status-summary.js';
 import { conclusionOf } from './conclusion.js';
 import { parseConfiguration } from './configuration.js';
-import { confirm, execute, planText, warn } from './execution.js';
+import { confirm, execute, planText } from './execution.js';
 import { findHooks, hookList } from './hooks.js';
 import type { Installation } from './installation.js';
 import { inspectMachine, type Machine } from './machine.js';
 import { planOf, type Purpose, type Step } from './plan.js';
-import { differenceWarning } from './program-files.js';
+import { differenceObstacle } from './program-files.js';
 import { awaitMember } from './readiness.js';
 import { encodeInstallation, previewInstallation } from './transfer.js';
 import { Undo } from './undo.js';
 
 export interface InstallFlags {
   readonly yes?: true;
+  readonly acceptDifferentFiles?: true;
   /**
    * Hidden. A command of the same release, on another machine, asks the user. `preview` prints a `Preview` and
    * changes nothing, and `execute` omits the plan.
@@ -38,7 +40,6 @@ export interface InstallFlags {
 
 export interface Preview {
   readonly plan: string;
-  readonly warning: string | undefined;
   /** The machine has the data directory of a node. */
   readonly has_node: boolean;
   /** The node replicates a program's files. */
@@ -53,14 +54,16 @@ export async function install(
   program: Command,
   purpose: Purpose,
   installation: Installation,
-  { yes, stage }: InstallFlags,
+  { yes, stage, acceptDifferentFiles }: InstallFlags,
 ): Promise<void> {
   const { name, files, digests = {} } = installation;
-  const warning = purpose === 'join' ? await differenceWarning(digests) : installation.warning;
   const { config } = pathsFor(name);
   const text = files.find(({ path }) => path === config)?.text ?? '';
   const { flags } = await parseConfiguration(program, name, text);
-  const machine = await inspectMachine(installation, flags);
+  const inspected = await inspectMachine(installation, flags);
+  const difference =
+    purpose === 'join' && !acceptDifferentFiles ? await differenceObstacle(digests) : undefined;
+  const machine = { ...inspected, obstacles: inspected.obstacles.concat(difference ?? []) };
   // The cluster does not run yet when all of its machines are previewed.
   const is_early = stage === 'preview' && purpose === 'join';
   const steps = planOf(
@@ -73,7 +76,6 @@ export async function install(
   if (stage === 'preview') {
     const preview: Preview = {
       plan,
-      warning,
       has_node: machine.data_directory === 'initialized',
       has_program: machine.keep !== undefined,
       hooks,
@@ -84,7 +86,7 @@ export async function install(
   }
   if (stage === undefined) {
     print(plan);
-    await confirm(warning, yes === true);
+    await confirm(yes === true);
   }
 
   const { original } = machine;
@@ -92,17 +94,13 @@ export async function install(
   const view = await startMember(name, flags, steps, undo !== undefined, stage === undefined).catch(
     async (error: unknown) => {
       const outcome = await (undo?.run() ?? describeRemains(name));
-      throw new CommandFailure(
-        `${error instanceof Error ? error.message : String(error)}\n${outcome.trimEnd()}`,
-      );
+      throw new CommandFailure(`${describeError(error)}\n${outcome.trimEnd()}`);
     },
   );
   suggestConfig(config);
   const conclusion = conclusionOf(installation, flags, view, stage === undefined);
   print(`\n${summaryText(view, [], (line) => asTyped(line, undefined))}\n${conclusion}`);
   if (stage === undefined) print(hookList(hooks));
-  // Nothing has stopped at the first warning.
-  if (yes) warn(warning);
 }
 
 /** A joining machine, or one without an original service, keeps what the set-up has done. */

@@ -31,19 +31,16 @@ export interface Installation {
   readonly directories: readonly Directory[];
   /** Files that the node or the program needs, and that the user installs. */
   readonly required_files: readonly string[];
-  /** The program's files on the machine that has exported this. Releases up to 1.0.0 omit and ignore it. */
+  /** The program's files on the machine that has exported this. Exports up to 1.0.0 omit it. */
   readonly digests?: Digests | undefined;
   /** The files that the override will evaluate, as a unit names them. Set only before that is installed. */
   readonly environment_files?: readonly string[] | undefined;
   /** The unit that the node replaces. */
   readonly replaces: string | undefined;
   /**
-   * The file of `backup-key`. An export has it here and in `required_files`, so that release 0.8.0 ignores it and
-   * asks for the file. An import moves it to `files`.
+   * The file of `backup-key`. An export has it here and in `required_files`. An import moves it to `files`.
    */
   readonly backup_key?: DerivedFile | undefined;
-  /** A risk that the user accepts together with the plan. It is not exported. */
-  readonly warning?: string | undefined;
 }
 
 export interface Directory {
@@ -65,6 +62,14 @@ export interface Choices {
   /** The settings of the unit that the user has decided to drop. */
   readonly omit: readonly string[];
 }
+
+/** The service has had only this machine's disk until now, and must not be down while the others are set up. */
+const SERVE_ALONE: Setting = {
+  name: 'serve-alone',
+  value: 'true',
+  evidence:
+    'The service continues on the first machine until another has joined. Afterwards this has no effect.',
+};
 
 const FIRST_UNPRIVILEGED_PORT = 1_024;
 
@@ -123,7 +128,13 @@ export async function installationOfService(found: Service, choices: Choices): P
     keep === undefined ? findDataDirectory(found) : { chosen: { path: keep, evidence: '' }, candidates: [] };
   const path = data.chosen?.path;
   const service = withoutOmitted(found, path, choices.omit);
-  const config = await nodeConfig(service, data, join, true, settings);
+  const config = await nodeConfig(
+    service,
+    data,
+    join,
+    true,
+    join.length > 1 ? [...settings, SERVE_ALONE] : settings,
+  );
   const questions = [
     ...config.missing.map(({ name, evidence }) => `Add --${name}. ${evidence}`),
     ...undecidedSettings(service, path).map(
@@ -132,6 +143,9 @@ export async function installationOfService(found: Service, choices: Choices): P
   ];
   if (settings.some(({ name }) => name === 'pre-start') && preparationOf(service).before_program.length > 0) {
     questions.push('Add --omit ExecStartPre, because --pre-start replaces those commands of the unit.');
+  }
+  if (!settings.some(({ name }) => name === 'program-port-blocked')) {
+    questions.push(...exposureQuestions(service, proxy_ports));
   }
   if (questions.length > 0) {
     const list = questions.map((text) => paragraph(text, '- ')).join('');
@@ -148,21 +162,20 @@ export async function installationOfService(found: Service, choices: Choices): P
     required_files: [],
     environment_files: classifyEnvironmentFiles(service, path).early,
     replaces: service.unit?.id,
-    warning: exposureWarning(service, proxy_ports),
   };
 }
 
 /** A port that the proxy takes over needs no decision: the program cannot start on it, and the set-up is undone. */
-function exposureWarning({ main }: Service, proxy_ports: readonly number[]): string | undefined {
+function exposureQuestions({ main }: Service, proxy_ports: readonly number[]): string[] {
   const exposed = exposedAddresses(main).filter(({ port }) => !proxy_ports.includes(Number(port)));
   const port = exposed[0]?.port;
-  if (port === undefined) return undefined;
-  return (
+  if (port === undefined) return [];
+  return [
     `The program listens on ${exposed.map(formatAddress).join(', ')}. Clients that connect there bypass replication, and a ` +
-    "failover can lose their writes. Unless a firewall keeps them away, set the program's configuration to a free port " +
-    `on 127.0.0.1, and give the proxy the clients' port, as with "--front 0.0.0.0:${port}=NEW_PORT". ` +
-    `See "Keeping the clients' port" in docs/guides/existing-service.md.`
-  );
+      "failover can lose their writes. Set the program's configuration to a free port on 127.0.0.1, and give the proxy the " +
+      `clients' port, as with "--front 0.0.0.0:${port}=NEW_PORT". See "Keeping the clients' port" in ` +
+      'docs/guides/existing-service.md. If a firewall keeps all clients away, add --program-port-blocked instead.',
+  ];
 }
 
 function existingDirectory(path: string): string {

@@ -243,10 +243,9 @@ function programsOf({ run, app, preStart }: StartFlags): string[] {
 
 /** The node checks this too, but only after the service that it replaces has been stopped. */
 export function unsupportedDirectory(flags: StartFlags, working_directory: string): string[] {
-  const { keep: paths = [], keepIgnore = [] } = flags;
+  const { keepIgnore = [] } = flags;
   const keep = keepDirectoryOf(flags, working_directory);
-  // The restrictions do not apply to `--keep FILE`.
-  if (keep === undefined || !paths.some((path) => resolve(working_directory, path) === keep)) return [];
+  if (keep === undefined) return [];
   const cause = whyDirectoryUnsupported(keep, keepIgnore);
   return cause === undefined ? [] : [`${cause}.`];
 }

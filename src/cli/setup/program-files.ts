@@ -21,8 +21,8 @@ export async function digestsOf(paths: readonly string[]): Promise<Digests> {
   return digests;
 }
 
-/** A difference may be intended, as with another architecture, so it is a warning and not an obstacle. */
-export async function differenceWarning(expected: Digests): Promise<string | undefined> {
+/** A difference may be intended, as with another architecture, so `--accept-different-files` overrides this. */
+export async function differenceObstacle(expected: Digests): Promise<string | undefined> {
   const paths = Object.keys(expected);
   const own = await digestsOf(paths);
   const findings = paths
@@ -31,6 +31,6 @@ export async function differenceWarning(expected: Digests): Promise<string | und
   if (findings.length === 0) return undefined;
   return (
     `The program's files differ from those of the exporting machine: ${findings.join(', ')}. After a failover, the ` +
-    'program may run with other settings, or on other data. Unless you intend that, copy those files first.'
+    'program may run with other settings, or on other data. Copy those files first, or add --accept-different-files.'
   );
 }

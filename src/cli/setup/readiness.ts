@@ -150,7 +150,9 @@ export function obstacleIn(view: ShownView, tcp_only: readonly MemberView[]): st
     );
   }
   const is_served = !kept || kept.member !== null;
-  if (self?.report?.ready === true && is_served) return undefined;
+  // The first machine of several can do no more until the next one is set up.
+  const is_ready = self?.report?.ready === true || troubles.some(({ code }) => code === 'awaiting-voter');
+  if (is_ready && is_served) return undefined;
   const [problem] = troubles;
   return problem === undefined ? 'The node is not ready.' : sentencesOf(problem);
 }

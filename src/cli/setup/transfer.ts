@@ -11,7 +11,7 @@ import { isAccessible } from '../../common/path-errors.js';
 import { OptionError, VERSION } from '../../index.js';
 import { IgnoreRules } from '../../keep/fs/ignore.js';
 import { isWithin, toBytePath } from '../../keep/fs/paths.js';
-import { classifyKeepPaths, isDirectory } from '../../keep/program/paths/keep-paths.js';
+import { isDirectory } from '../../keep/program/paths/keep-paths.js';
 import { tryResolveLinks } from '../../keep/sqlite/paths.js';
 import { splitWords } from '../../process/shell-words.js';
 import type { StartFlags } from '../commands/start.js';
@@ -33,14 +33,8 @@ import { CommandFailure } from '../terminal/failure.js';
 import { newDirectory, pathsDownTo, type Directory, type Installation } from './installation.js';
 import { digestsOf } from './program-files.js';
 
-/**
- * Raise it if an earlier release would install a document incompletely. A document has the lowest format that
- * suffices: release 0.8.0 reads format 1, which lacks `run-environment`, and 1.0.0 reads format 2, which lacks
- * `environment-file`.
- */
+/** Raise it if an earlier release would install a document incompletely. Earlier formats only lack fields. */
 const FORMAT = 3;
-const FORMAT_WITHOUT_LATE_FILES = 2;
-const FORMAT_WITHOUT_VARIABLES = 1;
 
 /** Reads the files of the instance `name`, whose configuration has the settings `flags`. */
 export async function readInstallation(name: string, flags: StartFlags): Promise<Installation> {
@@ -109,8 +103,8 @@ async function programFiles(
     (keep === undefined || !(isWithin(path, keep) || isWithin(tryResolveLinks(path), keep)));
   const isIgnored = (path: string): boolean =>
     keep !== undefined && isWithin(path, keep) && isIgnoredFile(relative(keep, path), flags.keepIgnore ?? []);
-  // A command of the unit may generate a file in /run, so a missing one is no obstacle. It is not even
-  // worth a warning if `pre-start` may write it, which runs only on the primary.
+  // A command of the unit may generate a file in /run, so it is not a required file. It is not even
+  // compared if `pre-start` may write it, which runs only on the primary.
   const generated = flags.preStart === undefined ? [] : (flags.environmentFile ?? []);
   const isGenerated = (path: string): boolean =>
     isVolatile(path) && generated.some((setting) => setting.replace(/^-/, '') === path);
@@ -153,12 +147,11 @@ async function readFile(path: string): Promise<DerivedFile> {
   return { path, mode: statSync(path).mode & 0o777, text: await readWholeText(path), shown: '' };
 }
 
-/** Returns the replicated directory, or that of the first replicated database. */
-export function keepDirectoryOf({ keep = [] }: StartFlags, working_directory: string): string | undefined {
-  const paths = keep.map((path) => resolve(working_directory, path) + (path.endsWith('/') ? '/' : ''));
-  const { directory, databases } = classifyKeepPaths(paths);
-  if (directory !== undefined && !databases.includes(directory)) return resolve(directory);
-  return paths[0] === undefined ? undefined : dirname(paths[0]);
+export function keepDirectoryOf(
+  { keep: [path] = [] }: StartFlags,
+  working_directory: string,
+): string | undefined {
+  return path === undefined ? undefined : resolve(working_directory, path);
 }
 
 /** systemd needs these before the node has replicated anything. */
@@ -223,14 +216,7 @@ function wordsOf(command: string): string[] {
 export function encodeInstallation(installation: Installation): string {
   const files = installation.files.map(({ path, mode, text }) => ({ path, mode, text }));
   const document = { ...installation, files, environment_files: undefined };
-  return `${JSON.stringify({ paxosd_setup: formatOf(installation), release: VERSION, ...document })}\n`;
-}
-
-function formatOf({ name, files }: Installation): number {
-  const { config, run_environment } = pathsFor(name);
-  if (files.some(({ path, text }) => path === config && /^environment[-_]file:/m.test(text))) return FORMAT;
-  const has_variables = files.some(({ text }) => text.includes(run_environment));
-  return has_variables ? FORMAT_WITHOUT_LATE_FILES : FORMAT_WITHOUT_VARIABLES;
+  return `${JSON.stringify({ paxosd_setup: FORMAT, release: VERSION, ...document })}\n`;
 }
 
 /** Validates the output of `--export`. No message quotes it, because it contains secrets. */
@@ -245,9 +231,7 @@ export function decodeInstallation(name: string, text: string): Installation {
   if (typeof format === 'number' && format > FORMAT) {
     throw new OptionError('--import: the input is from a later release of paxosd. Install that release here');
   }
-  const is_known = [FORMAT, FORMAT_WITHOUT_LATE_FILES, FORMAT_WITHOUT_VARIABLES].some(
-    (one) => one === format,
-  );
+  const is_known = [1, 2, FORMAT].some((one) => one === format);
   if (is_known && document['name'] !== name) {
     throw new OptionError(
       `--import: the input is not for ${name}. Use the same name with --export and --import`,

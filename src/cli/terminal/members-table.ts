@@ -1,5 +1,5 @@
 import {
-  CAUGHT_UP_ENTRIES,
+  keepsUp,
   foreignClusters,
   pairText,
   type MemberList,
@@ -25,17 +25,12 @@ export function membersText(list: MemberList, has_key: boolean): string {
 }
 
 function rowOf(member: MemberStatus, list: MemberList): string[] {
-  const { id, behind } = member;
-  const keeps_up = behind !== null && behind < CAUGHT_UP_ENTRIES;
-  const kept = hasProgram(list) ? { member: isPrimary(member) ? id : null } : null;
+  const { id } = member;
+  const keeps_up = keepsUp(member);
+  const kept = list.has_program === true ? { member: isPrimary(member) ? id : null } : null;
   const remark = remarkOf(member);
   const view = { ...member, keeps_up, leads: id === list.leader, report: null };
   return memberRow(view, kept, isLong(remark) ? 'see below' : remark);
-}
-
-/** Releases up to 0.6.0 reveal a managed program only by its primary. */
-function hasProgram({ has_program, members }: MemberList): boolean {
-  return has_program === true || members.some(isPrimary);
 }
 
 function isPrimary({ runs_program, program }: MemberStatus): boolean {
@@ -92,7 +87,7 @@ function chances(list: MemberList): string {
   const voters = members.filter(({ role }) => role === 'voter').length;
   const found = `${answering} of ${voters} voters ${answering === 1 ? 'is reachable' : 'are reachable'}`;
   // The guides wait for the usual sentence, so it must imply that clients are served.
-  if (may_fail >= 0 && hasProgram(list) && !members.some(({ runs_program }) => runs_program)) {
+  if (may_fail >= 0 && list.has_program === true && !members.some(({ runs_program }) => runs_program)) {
     return `${found}, but the program is not running. "paxosd status" shows the reason.`;
   }
   if (may_fail > 0) {

@@ -1,4 +1,5 @@
 import type { Logger } from 'pino';
+import { describeError } from '../../common/errors.js';
 import { Exit } from './failure.js';
 import { is_on_terminal } from './terminal.js';
 
@@ -78,7 +79,7 @@ export function exitOnUncaught(logger: Logger, record: (why: string) => void = (
         { code: 'uncaught', err: error },
         'uncaught exception: exiting immediately; please report this with these log lines',
       );
-      record(error instanceof Error ? error.message : String(error));
+      record(describeError(error));
     } finally {
       process.exit(Exit.Failed);
     }

@@ -73,17 +73,10 @@ export function warningsOf(node: AgentStatus, isReachable: (peer: string) => boo
   const task = taskOf(node);
   return [
     ...(task ? [`${node.address} is ${describeTask(task)}`] : []),
-    ...setAsideOf(node),
     ...(node.kept?.in_use ?? []).map((line) => `${node.address}: ${line}`),
     ...directoryWarningsOf(node),
     ...securityWarningsOf(node, isReachable),
   ];
-}
-
-function setAsideOf({ address, kept }: AgentStatus): string[] {
-  if (kept?.set_aside === undefined) return [];
-  const { files, bytes } = kept.set_aside;
-  return [`${address}: databases moved aside from ${kept.file}: ${files} (${sizeText(bytes)})`];
 }
 
 /** Watch usage is shown from this share of the limit. */

@@ -6,7 +6,7 @@ import type { Problem } from '../../server/monitoring/problem.js';
 import { conditionText } from '../../cluster/program/program-status.js';
 import { printable } from '../../common/logging.js';
 import { remarkOf } from '../../pages/live/member-role.js';
-import { notesOnFiles, notesOnPorts, overviewOf } from '../../pages/live/overview.js';
+import { notesOnFiles, overviewOf } from '../../pages/live/overview.js';
 import { programNotes } from '../../pages/live/program-notes.js';
 import { causesAmong, verdictOf } from '../../pages/live/verdict.js';
 import { paragraph, table } from './columns.js';
@@ -28,7 +28,7 @@ export function summaryText(view: ShownView, nodes: readonly AgentStatus[], type
     `${headline}\n${summary}\n`,
     fieldsText(overviewFields(view, nodes, typed)),
     table([MEMBER_HEADINGS, ...view.members.map((member) => memberRow(member, view.kept))]),
-    fieldsText(fieldsOf(view, nodes)),
+    fieldsText(fieldsOf(view, nodes, typed)),
     section(
       'Problems',
       causesAmong(view.troubles).map((problem) => problemText(problem, typed)),
@@ -63,9 +63,11 @@ function overviewFields(view: ShownView, nodes: readonly AgentStatus[], typed: T
   return items.map(({ label, answer, detail }) => [label, `${answer}. ${typed(detail)}`]);
 }
 
-function fieldsOf({ kept, alarms = '', calls = '' }: ShownView, nodes: readonly AgentStatus[]): Field[] {
+function fieldsOf(view: ShownView, nodes: readonly AgentStatus[], typed: Typist): Field[] {
+  const { kept, audit, alarms = '', calls = '' } = view;
   const fields: Field[] = [
     ...(kept ? programFields(kept) : applicationFields(nodes)),
+    ['States', typed(audit?.text ?? '')],
     ['Alarms', alarms],
     ['Calls', calls],
   ];
@@ -110,7 +112,7 @@ function problemText({ text, advice, command }: Problem, typed: Typist): string 
 
 /** Lists the findings that do not change the verdict, and that no problem already reports. */
 function notesOf(view: ShownView, nodes: readonly AgentStatus[]): string[] {
-  const { leader, members, kept, placement } = view;
+  const { leader, members, kept, placement, audit } = view;
   const reachable = members.filter(({ presence }) => presence === 'here');
   const isReachable = (address: string): boolean => reachable.some((member) => member.address === address);
   // The problems include a node's reason only if there is a leader, and if the node has sent its report.
@@ -122,7 +124,8 @@ function notesOf(view: ShownView, nodes: readonly AgentStatus[]): string[] {
       const remark = remarkOf(member, kept);
       return remark !== '' && member.report?.ready === true ? [`${member.address}: ${remark}`] : [];
     }),
-    ...(kept ? [...notesOnFiles(kept), ...notesOnPorts(kept), ...programNotes(kept)] : []),
+    ...(kept ? [...notesOnFiles(kept), ...programNotes(kept)] : []),
+    ...(audit?.notes ?? []),
     ...(placement === undefined ? [] : [placement]),
     // The primary's own status has the same lines.
     ...(nodes.some(({ address }) => address === kept?.primary) ? [] : (kept?.costly ?? [])),

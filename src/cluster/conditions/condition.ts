@@ -18,6 +18,7 @@ export const CONDITION_CODES = [
   'snapshot-receiving',
   'demoted',
   'backup-behind',
+  'awaiting-voter',
   'no-time',
   // The application, or the replica process of a managed program.
   'app-missing',
@@ -38,13 +39,13 @@ export const CONDITION_CODES = [
   // Further reasons why a node cannot be the program's primary.
   'keep-mismatch',
   'program-missing',
-  'initial-database-failed',
   'foreign-copy',
   'checkout-failed',
   'checkout-incomplete',
   'epoch-unreadable',
   'capture-blocked',
   'restart-loop',
+  'data-elsewhere',
   // A peer's condition whose code this release does not know.
   'unknown',
 ] as const;

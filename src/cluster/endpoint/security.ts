@@ -9,6 +9,7 @@
  *
  * - A data directory is marked before its node first uses a key, and a marked one does not start without a
  *   key. A forgotten flag thus cannot disable authentication.
+ * - A node without a key listens only on loopback, unless it has `insecure`.
  * - If a reloaded file is invalid, the previous keys or the previous certificate stay in use.
  */
 import { statSync } from 'node:fs';
@@ -28,12 +29,13 @@ import { readKeyring } from '../../keys/key-file.js';
 import { watchKeyring, type KeyringWatch } from '../../keys/keyring-watch.js';
 import { disk } from '../../journal/storage.js';
 import { PeerAuth } from '../../net/agents/peer-auth.js';
-import { userNumber } from '../../process/owner.js';
+import { ANY_USER, userNumber } from '../../process/owner.js';
 import type { Route } from '../../net/agents/peer-table.js';
 import type { AuthConfig } from '../../net/common/auth-config.js';
-import { isWildcard, isLoopback, type LocalEndpoint } from '../../net/common/hosts.js';
+import { isWildcard, type LocalEndpoint } from '../../net/common/hosts.js';
 import type { Log } from '../../common/logging.js';
 import { OptionError, type AgentOptions } from '../../options/options.js';
+import { refuseUnsafe, whyExposed } from '../../options/unsafe-settings.js';
 
 /**
  * Marks a data directory that has been used with a key, so that omitting `--key` cannot silently disable
@@ -50,15 +52,6 @@ export function needsKey(directory: string): boolean {
 export async function writeKeyMarker(directory: string): Promise<void> {
   await disk.replace(join(directory, KEY_MARKER), 'This node is started with --key.\n');
   await disk.syncDirectory(directory);
-}
-
-/** Returns the warning for a node that is reachable from other machines and has no key. */
-export function noKeyWarning(place: Address): string {
-  return (
-    `${place.address} is reachable from other machines and has no key, so any of them can read, ` +
-    'change and stop this cluster. Create a key ("paxosd key new cluster.key") and start every ' +
-    'node with --key cluster.key. On a trusted network, --insecure suppresses this warning'
-  );
 }
 
 /** Watchers of the key file and the custom certificate. */
@@ -78,8 +71,6 @@ export interface SecurityDeps {
 
 export class Security {
   readonly trust: PeerAuth | undefined;
-  /** Whether the node has no key, is reachable from other machines and was started without `--insecure`. */
-  readonly is_open: boolean;
   /** Authentication settings for clients and agents; undefined without a key. */
   readonly guard: AuthConfig | undefined;
   /** This node's address, with the functions that locate peers and authenticate to them. */
@@ -95,7 +86,6 @@ export class Security {
     { keys, given }: Watches = {},
   ) {
     this.trust = trust;
-    this.is_open = trust === undefined && !isLoopback(here) && options.insecure !== true;
     this.guard = trust && guardOf(trust, options, state.config.self, [place.address, here.address], given);
     this.#watches = [keys, given].filter((watch) => watch !== undefined);
     const { address, port } = here;
@@ -104,13 +94,13 @@ export class Security {
     this.here = { address, port, prove, find };
   }
 
-  /** Reads the key file. Throws an OptionError if the node has had a key before and none is given. */
+  /** Reads the key file. Throws an OptionError if the node needs a key and none is given. */
   static async open(options: AgentOptions, deps: SecurityDeps): Promise<Security> {
     const { key, data_dir, plain = 'local', app_user, tls_cert, tls_key } = options;
-    const { state, here, place, now_ms, log } = deps;
+    const { state, here, now_ms, log } = deps;
     const files =
       tls_cert === undefined || tls_key === undefined ? undefined : { cert: tls_cert, key: tls_key };
-    if (app_user !== undefined && (await userNumber(app_user)) === undefined) {
+    if (app_user !== undefined && app_user !== ANY_USER && (await userNumber(app_user)) === undefined) {
       throw new OptionError(`--app-user: user "${app_user}" does not exist on this machine`);
     }
     if (key === undefined) {
@@ -120,9 +110,9 @@ export class Security {
             `Pass the key file again, or remove ${join(data_dir, KEY_MARKER)} to run without a key`,
         );
       }
-      const security = new Security(options, deps);
-      if (security.is_open) log('warn', 'no-key', noKeyWarning(place));
-      return security;
+      // The options may lack the listen address, which is stored in the data directory.
+      refuseUnsafe(whyExposed(options, here));
+      return new Security(options, deps);
     }
     let security: Security | undefined = undefined;
     await readKeyring(key);

@@ -38,7 +38,7 @@ import { isWildcard, isLoopback } from '../../net/common/hosts.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { CommandLine } from './commands.js';
 import { ConditionWaiter } from '../../common/condition-waiter.js';
-import { RELEASE_WITH_REBUILD_FAULT } from './ignored-configurations.js';
+import { isLagging } from './lag-meter.js';
 import { CAUGHT_UP_ENTRIES } from './member-list.js';
 import type { Peers } from './peers.js';
 import {
@@ -78,12 +78,6 @@ export interface MembershipChangesOptions {
 
 /** Every running member sends a greeting within this time, even on a busy machine. */
 const LIVENESS_CHECK_MS = 2_000;
-
-/**
- * A voter takes no part in an election until it has applied the latest change of the voters. A change therefore
- * waits for the members that lag by more than this, plus two intervals between their greetings.
- */
-const MAX_LAG_MS = 2_000;
 
 /** The result of a membership change: the affected member, or the reason for the refusal. */
 export type ChangeResult =
@@ -149,11 +143,11 @@ export class MembershipChanges {
       witness,
       ineligible,
     } = peers.peerState(index);
-    // An older release does not report its progress, so being reachable is enough.
+    // A basic member does not report its progress, so being reachable is enough.
     const answers = is_present && (behind ?? 0) < CAUGHT_UP_ENTRIES;
     return {
       answers,
-      is_lagging: lag_ms > MAX_LAG_MS + 2 * state.config.heartbeat_ms,
+      is_lagging: isLagging(lag_ms, state.config.heartbeat_ms),
       is_outdated: is_present && changes < this.#voters_change.no,
       is_unreachable: !is_present,
       is_witness: witness === true,
@@ -169,9 +163,6 @@ export class MembershipChanges {
    */
   #whyIncompatible(index: AgentIndex): string | undefined {
     const { state, peers } = this.#options;
-    if (state.config.cluster !== undefined && peers.peerState(index).release === RELEASE_WITH_REBUILD_FAULT) {
-      return `it runs release ${RELEASE_WITH_REBUILD_FAULT}, which cannot become a voter in a restored cluster; upgrade it`;
-    }
     const { active_version, skips, time, membership, configuration } = state.learner;
     const format = formatAfterSnapshot({
       active_version,
@@ -398,7 +389,7 @@ export class MembershipChanges {
     const { state, peers } = this.#options;
     const index = but && indexOf(but);
     // Once the log has a configuration entry, all members have confirmed support, so unreachable ones are
-    // exempt. A reachable member is checked again because it may have been downgraded.
+    // exempt. A reachable member is checked again because it may have been replaced by a basic member.
     const is_agreed = state.learner.configuration !== undefined;
     return peers.whyNotAll(
       FORMAT,

@@ -7,6 +7,7 @@
  * incarnation began with fewer batches than an earlier one had reported. Greetings also list the journal IDs
  * of the other founding members, so a node that has never met a member can still detect its replacement.
  */
+import { isTooOld, UPGRADE_PROCEDURE } from '../../common/oldest-release.js';
 import { formatAddress } from '../../core/types/address.js';
 import { ATTACHMENTS_FORMAT, VERSIONS_FORMAT } from '../../core/types/configuration.js';
 import { agentIndex, idOfAgent, type AgentIndex } from '../../core/types/ids.js';
@@ -62,9 +63,8 @@ export function refusalOf(here: GreetingContext, from: AgentIndex, greeting: Gre
   if (greeting.members !== ours) {
     return `${peer} was initialised with a different member list: ${differences(greeting.members, ours, peer)}`;
   }
-  if (greeting.format < leastFormat(here.format())) {
-    return `${peer} runs an older release that cannot read format ${here.format()} of this cluster; upgrade it`;
-  }
+  const outdated = whyOutdated(peer, greeting, here.format());
+  if (outdated !== undefined) return outdated;
   const member = here.memberOf(from);
   const { journal: voted = '' } = member ?? {};
   if (voted !== '' && !isSameJournal(voted, greeting.journal)) {
@@ -95,9 +95,18 @@ export function refusalOf(here: GreetingContext, from: AgentIndex, greeting: Gre
   );
 }
 
+function whyOutdated(peer: string, { release, format }: Greeting, stored: number): string | undefined {
+  // Other implementations of the specification may report no release.
+  if (release !== '' && isTooOld(release)) {
+    return `${peer} runs release ${release}, which cannot run in one cluster with this release. ${UPGRADE_PROCEDURE}`;
+  }
+  if (format >= leastFormat(stored)) return undefined;
+  return `${peer} runs an older release that cannot read format ${stored} of this cluster; upgrade it`;
+}
+
 /**
- * The format that a peer must support once this node has stored `stored`. A peer that was absent, or was
- * downgraded before it stored the format, would skip the entries that its application or replica needs.
+ * The format that a peer must support once this node has stored `stored`. A peer that has missed an
+ * upgrade would skip the entries that its application or replica needs.
  */
 function leastFormat(stored: number): number {
   if (stored >= ATTACHMENTS_FORMAT) return stored;

@@ -21,11 +21,12 @@
  * - `#updatePermissions` derives `may_accept` and `may_address` from this state. Nothing else changes them.
  *
  * Two exceptions preserve availability. After `timeout_ms`, a node stops waiting to be recorded, because a
- * peer may be down. And a peer that has never sent a greeting is accepted, because it may run a release
- * without them, except in a cluster that a restore or recovery has rebuilt, which has a name (`cluster`).
+ * peer may be down. And a peer that has never sent a greeting is accepted, because it may be a basic
+ * member, except in a cluster that a restore or recovery has rebuilt, which has a name (`cluster`).
  *
  * This class performs no I/O itself.
  */
+import { describeError } from '../../common/errors.js';
 import type { Address } from '../../core/types/address.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import { NEWEST_FORMAT } from '../../core/types/configuration.js';
@@ -57,8 +58,8 @@ const MAX_BEAT_MS = 1_000;
 const ANSWER_RATE = { burst: 8, per_s: 20 };
 
 /**
- * A member that sends other messages but no greeting for this many intervals was downgraded to a release
- * without greetings.
+ * A member that sends other messages but no greeting for this many intervals is a basic member
+ * (spec.md, "Basic members").
  */
 const UNREACHABLE_HEARTBEATS = 2.5;
 
@@ -463,7 +464,7 @@ export class Greetings {
       .then(
         () => this.#onPersisted(notes),
         (error: unknown) => {
-          const text = `cannot write the member metadata; will retry: ${error instanceof Error ? error.message : String(error)}`;
+          const text = `cannot write the member metadata; will retry: ${describeError(error)}`;
           this.#options.log('warn', 'member-notes', text);
         },
       )

@@ -1,3 +1,14 @@
+const MAX_LAG_MS = 2_000;
+
+/**
+ * Whether a peer with this lag is still copying the log, allowing for two intervals between its greetings. A
+ * voter takes no part in an election until it has applied the latest change of the voters, so a change waits for
+ * such peers.
+ */
+export function isLagging(lag_ms: number, heartbeat_ms: number): boolean {
+  return lag_ms > MAX_LAG_MS + 2 * heartbeat_ms;
+}
+
 /**
  * Measures a peer's lag in time. A lag in entries says little, because one entry may have a megabyte, and the
  * peer's link may be narrow.

@@ -6,6 +6,7 @@ import { indexOf, type Member, type Role } from '../../core/types/membership.js'
 import { quorumSize } from '../../core/types/quorum.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { ForeignNode } from './foreign-nodes.js';
+import { isLagging } from './lag-meter.js';
 import type { PeerState } from './peer-state.js';
 import type { Rollout } from './rollout.js';
 import { VERSION } from '../../common/version.js';
@@ -57,7 +58,7 @@ export interface MemberList {
   readonly slow_members?: readonly number[];
   /** The IDs of the running members on which a request has waited for a second; absent if there are none. */
   readonly delayed_members?: readonly number[];
-  /** Present if a member has a managed program, running or not. Releases up to 0.6.0 omit it. */
+  /** Present if a member has a managed program, running or not. */
   readonly has_program?: true;
 }
 
@@ -113,8 +114,10 @@ export interface MemberStatus {
   readonly exclusion?: string;
   /** A description of its activity, for display. */
   readonly state: string;
-  /** Its lag in entries at its last report; null if it has not reported. */
+  /** Its lag in entries at its last report; null if it has not reported, or no leader is known. */
   readonly behind: number | null;
+  /** Present if it is still copying the log, so that the cluster cannot rely on it after a failure. */
+  readonly catching_up?: true;
   /** Null if no message has arrived since the reporting node started. */
   readonly last_heard_ms_ago: number | null;
   /** Its paxosd version; null for releases that do not report it. */
@@ -215,7 +218,7 @@ export function memberList(
             : absenceOf(peerState, presence)) +
           programText(there, peerState.ineligible) +
           plan,
-        behind: peerState.behind ?? null,
+        ...progressOf(state, peerState.behind, isCopying(state, peerState)),
         last_heard_ms_ago: peerState.idle_ms ?? null,
         release: peerState.release ?? null,
         ...versionFields(peerState),
@@ -265,7 +268,7 @@ function own(
   ineligible: Condition | undefined,
   plan: string,
 ): Omit<MemberStatus, 'id' | 'address' | 'role'> {
-  const { proposer, learner } = state;
+  const { proposer } = state;
   const follows = knownLeader(state) === undefined ? 'knows no leader' : 'follows';
   const part = proposer.term
     ? `leads, round ${proposer.term.round}`
@@ -275,10 +278,46 @@ function own(
   return {
     presence: 'here',
     state: (ineligible === undefined ? part : `${part}; ${ineligible.text}`) + plan,
-    behind: Math.max(0, target(state) - learner.committed),
+    ...progressOf(state, ownLag(state), isSelfCopying(state)),
     last_heard_ms_ago: 0,
     release: VERSION,
   };
+}
+
+function ownLag(state: AgentState): number {
+  return Math.max(0, target(state) - state.learner.committed);
+}
+
+/** Without a leader, this node does not know where the log ends, so it knows no member's lag. */
+function progressOf(
+  state: AgentState,
+  behind: number | undefined,
+  is_copying: boolean,
+): Pick<MemberStatus, 'behind' | 'catching_up'> {
+  if (knownLeader(state) === undefined) return { behind: null };
+  return { behind: behind ?? null, ...(is_copying && { catching_up: true }) };
+}
+
+/**
+ * A voter takes no part in an election until it has copied the latest change of the members, and accepts only a
+ * limited amount of new writes during a copy. A few entries can be large, so their age counts too.
+ */
+function isCopying({ learner, config }: AgentState, peer: PeerState): boolean {
+  const { behind = 0, changes = Infinity, lag_ms = 0 } = peer;
+  if (behind === 0) return false;
+  return (
+    behind >= CAUGHT_UP_ENTRIES || changes < learner.membership.no || isLagging(lag_ms, config.heartbeat_ms)
+  );
+}
+
+function isSelfCopying(state: AgentState): boolean {
+  const behind = ownLag(state);
+  return behind >= CAUGHT_UP_ENTRIES || (behind > 0 && state.catchup.source !== undefined);
+}
+
+/** Whether a member is known to have the log, apart from the entries in flight. */
+export function keepsUp({ behind, catching_up }: Pick<MemberStatus, 'behind' | 'catching_up'>): boolean {
+  return behind !== null && behind < CAUGHT_UP_ENTRIES && catching_up === undefined;
 }
 
 function primaryFlag(
@@ -321,19 +360,21 @@ function versionFields({
 type ReachableVoter = Pick<PeerState, 'ineligible' | 'keeps' | 'version' | 'standby'> & {
   readonly id: number;
   readonly is_slow: boolean;
+  readonly is_copying: boolean;
 };
 
 function reachableVoters(
-  { config, learner }: AgentState,
+  state: AgentState,
   stateOf: PeerStateLookup,
-  local: Omit<ReachableVoter, 'id' | 'is_slow'>,
+  local: Omit<ReachableVoter, 'id' | 'is_slow' | 'is_copying'>,
   slow_members: readonly number[],
 ): ReachableVoter[] {
-  return learner.membership.voters.flatMap((voter) => {
-    const reported = voter === config.self ? { ...local, is_present: true } : stateOf(voter);
-    return reported.is_present
-      ? [{ ...reported, id: idOfAgent(voter), is_slow: slow_members.includes(idOfAgent(voter)) }]
-      : [];
+  return state.learner.membership.voters.flatMap((voter) => {
+    const id = idOfAgent(voter);
+    const is_slow = slow_members.includes(id);
+    if (voter === state.config.self) return [{ ...local, id, is_slow, is_copying: isSelfCopying(state) }];
+    const peer = stateOf(voter);
+    return peer.is_present ? [{ ...peer, id, is_slow, is_copying: isCopying(state, peer) }] : [];
   });
 }
 
@@ -360,7 +401,8 @@ function tolerance(
   broken_links: readonly BrokenLink[],
 ): number {
   const lasting = fullyLinked(reachable, broken_links).filter(
-    ({ ineligible, is_slow }) => !is_slow && ineligible?.code !== 'disk-full' && !isExclusion(ineligible),
+    ({ ineligible, is_slow, is_copying }) =>
+      !is_slow && !is_copying && ineligible?.code !== 'disk-full' && !isExclusion(ineligible),
   );
   const spare = Math.min(lasting.length - quorum, failuresToOutage(lasting, quorum) - 1);
   return Math.min(reachable.length - quorum, Math.max(0, spare));

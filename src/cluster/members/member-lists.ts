@@ -18,9 +18,12 @@ export function listOf({ agents, cluster }: Origin): string {
   return (cluster === undefined ? names : [...names, REBUILT + cluster]).join(',');
 }
 
-/** Returns the cluster name that clients see: a digest of the member list, which reveals no addresses. */
-export function publicClusterName(origin: Origin): string {
-  return createHash('sha256').update(listOf(origin)).digest('hex').slice(0, 16);
+/**
+ * Returns the cluster name that clients see: a digest of the member list, which reveals no addresses, and of the
+ * cluster's nonce, if it has one.
+ */
+export function publicClusterName(origin: Origin, nonce = ''): string {
+  return createHash('sha256').update(listOf(origin)).update(nonce).digest('hex').slice(0, 16);
 }
 
 /** Returns the addresses in a member list. */

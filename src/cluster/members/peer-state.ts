@@ -21,6 +21,9 @@ export type AppReport = Pick<
   | 'cutover_failure'
   | 'lacks_save'
   | 'serves_reads'
+  | 'differences'
+  | 'needs_app'
+  | 'has_external_app'
   | 'keeps'
   | 'backup'
   | 'time_ms'
@@ -28,6 +31,7 @@ export type AppReport = Pick<
   | 'answered'
   | 'witness'
   | 'tiebreaker'
+  | 'audit'
 >;
 
 /** The application version that is about to become active. */
@@ -81,6 +85,8 @@ export interface PeerState {
   /** The features of its application, if reported. */
   readonly lacks_save?: boolean | undefined;
   readonly serves_reads?: boolean | undefined;
+  /** Set while an application that has connected on its own is attached to it. */
+  readonly has_external_app?: true;
   /** Its state with respect to the managed program, if it has one. */
   readonly keeps?: Greeting['keeps'];
   /** Set if it was started with `--witness`. */
@@ -91,6 +97,8 @@ export interface PeerState {
   readonly is_delayed?: true;
   /** Its access to the tiebreaker, if it has one. */
   readonly tiebreaker?: Greeting['tiebreaker'];
+  /** Set if it takes part in audits. */
+  readonly audit?: Greeting['audit'];
 }
 
 /** The part of `PeerState` that comes from greetings. */
@@ -142,7 +150,9 @@ export function reportedBy(
     heard,
     ...(witness === true && { witness }),
     ...(is_unguarded === true && { is_unguarded }),
+    ...(greeting.has_external_app === true && { has_external_app: true }),
     ...(tiebreaker && { tiebreaker }),
+    ...(greeting.audit && { audit: greeting.audit }),
     ...(flush_ms !== undefined && { flush_ms }),
     ...(is_delayed === true && { is_delayed }),
     next: next_version === '' ? undefined : { version: next_version, state: entryBefore(next_state) },

@@ -58,7 +58,6 @@ import type { Clock } from '../../driver/clock.js';
 import { MembershipPoller, type MembershipUpdate } from './membership-poller.js';
 import { Greetings, type GreetingsOptions } from './greetings.js';
 import type { ForeignNode } from './foreign-nodes.js';
-import { IgnoredConfigurations } from './ignored-configurations.js';
 import { LagMeter } from './lag-meter.js';
 import { commandsVia, type CommandLine } from './commands.js';
 import {
@@ -83,7 +82,7 @@ import type { PaceMonitor } from './pace-monitor.js';
 import { PEER_TRAITS, reachabilityOf, type PeerReachability } from './peer-reachability.js';
 import { phaseOf } from '../program/program-phase.js';
 import { hasFailure } from '../program/program-status.js';
-import { textWithoutArguments } from '../../process/command-arguments.js';
+import { textWithoutArguments } from '../../common/command-arguments.js';
 import { probeLink } from '../../net/common/link-probe.js';
 
 /** Upper bound on the wait for a peer to record this incarnation. */
@@ -178,7 +177,6 @@ export class Peers {
   #newer_membership: Membership | undefined;
   /** The last unexpected address from which each peer's greeting has come. */
   readonly #wrong_sources = new Map<AgentIndex, { source: string; at_ms: number }>();
-  readonly #ignored_configurations = new IgnoredConfigurations();
   readonly #started_ms: number;
   readonly #poller: MembershipPoller;
   readonly #links: LinkMonitor;
@@ -226,7 +224,7 @@ export class Peers {
       notReadyReason: () => {
         const condition = blocking(options.conditions(), 'serve');
         const reason = condition?.brief ?? condition?.text ?? '';
-        return options.trust === undefined ? reason : textWithoutArguments(reason);
+        return textWithoutArguments(reason);
       },
       peerState: () => this.#ownState(),
       greet: (to, greeting) => socket.greet(to, greeting),
@@ -320,8 +318,7 @@ export class Peers {
         const keeps = voter === self ? this.keeps : this.#reported.get(voter)?.keeps;
         const phase = phaseOf(keeps ?? {});
         // The cause of failed connections between nodes, such as a lack of file descriptors, often stops those
-        // to the program too. The tunnels then still respond to probes, but serve no new client. Releases up
-        // to 0.7.0 do not report this, so their tunnels never count.
+        // to the program too. The tunnels then still respond to probes, but serve no new client.
         return phase === 'replica' || keeps?.reaches_program === true ? phase : 'unavailable';
       },
       trial: () => this.#pace.trials.number,
@@ -570,8 +567,7 @@ export class Peers {
   accepts(from: AgentIndex, message: PeerMessage): boolean {
     const { type } = message;
     this.#recordReceived(from, MESSAGE_NAMES[type] ?? '');
-    // This may be the first message after a downgrade of the peer. The core must know about the downgrade
-    // before it responds.
+    // This may be the first message that reveals a basic member. The core must know that before it responds.
     if (type === MessageType.Prepare && !isLeadershipCheck(message.entry)) this.#checkReleases();
     if (this.#links.isExcluded(from) && claimsLeadership(message)) return false;
     const is_ahead =
@@ -614,7 +610,6 @@ export class Peers {
     const lag = this.#lags.get(from) ?? new LagMeter();
     this.#lags.set(from, lag);
     lag.onReport(committed, known, this.#options.clock.now_ms());
-    this.#ignored_configurations.onGreeting(from, greeting, state.learner);
   }
 
   /** A peer whose `heard` exceeds this value, and not a later one, has sent its report after this moment. */
@@ -642,10 +637,9 @@ export class Peers {
   peerState(peer: AgentIndex): PeerState {
     const reported = this.#reported.get(peer) ?? NOTHING_REPORTED;
     const { is_present } = PEER_TRAITS[this.statusOf(peer)];
-    const ignoring = is_present ? this.#ignored_configurations.refusal(peer) : undefined;
     return {
-      refusal: this.refusal(peer) ?? (is_present ? ignoring : this.#options.trust?.refusalOf(peer)),
-      is_present: is_present && ignoring === undefined,
+      refusal: this.refusal(peer) ?? (is_present ? undefined : this.#options.trust?.refusalOf(peer)),
+      is_present,
       idle_ms: this.lastSeen(peer)?.ms_ago,
       exclusion: this.#links.exclusionOf(peer),
       checks: this.#links.checksOf(peer),

@@ -12,11 +12,13 @@ export interface Rollout {
   /** The node is ready only in the state `able`. */
   readonly state: keyof typeof PHRASES;
   readonly reason: string;
+  /** Set in a node's own status if it is blocked only until `paxosd accept-version`. */
+  readonly awaits_acceptance?: true;
 }
 
 /** Parses the state in a greeting; undefined if it is absent or unknown to this release. */
 export function readRollout(
-  reported: Readonly<Record<keyof Rollout, string>> | undefined,
+  reported: Readonly<Record<'state' | 'reason', string>> | undefined,
 ): Rollout | undefined {
   if (reported === undefined || !Object.hasOwn(PHRASES, reported.state)) return undefined;
   return { state: reported.state as Rollout['state'], reason: reported.reason };

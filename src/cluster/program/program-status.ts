@@ -91,7 +91,7 @@ export interface ProgramReport {
   readonly file: string;
   /** The link to the program. Like `connections`, it is absent in older releases. */
   readonly url?: string | undefined;
-  /** The address in `url`, if that is a proxy port whose mode is not `http`. Releases up to 0.7.0 omit it. */
+  /** The address in `url`, if that is a proxy port whose mode is not `http`. */
   readonly tcp_address?: string | undefined;
   /** The listen address of the first `--front`. */
   readonly proxy_address?: string | undefined;
@@ -105,8 +105,6 @@ export interface ProgramReport {
   readonly grace_ms?: number | undefined;
   /** The size of the local replica. */
   readonly bytes: number;
-  /** The size of the program's WAL; 0 if it does not run here. */
-  readonly wal_bytes: number;
   /** The epoch of the local replica; 0 if the program has never run. */
   readonly epoch: number;
   /** How often this node has started the program. */
@@ -115,15 +113,15 @@ export interface ProgramReport {
   readonly drill_crashes?: number | undefined;
   /** One line per unreplicated file; empty if the program does not run here. */
   readonly unkept: readonly string[];
-  /** The files that those lines name. Absent if there are none, and in releases up to 0.5.0. */
+  /** The files that those lines name. Absent if there are none. */
   readonly unreplicated?: UnreplicatedPaths | undefined;
-  /** Absent if the program listens only on loopback addresses, and in releases up to 0.8.0. */
+  /** Absent if the program listens only on loopback addresses. */
   readonly exposed?: Exposure | undefined;
   /** The time that output was buffered on this node: for all of it, and for the recent responses. */
   readonly held_back: Durations;
   readonly lately: HeldBack | null;
   /**
-   * The whole time of those responses, including the program's. Absent if there are none, and up to 0.5.0.
+   * The whole time of those responses, including the program's. Absent if there are none.
    */
   readonly response_time?: HeldBack | undefined;
   readonly traffic?: { history(): TrafficHistory };
@@ -141,8 +139,6 @@ export interface ProgramReport {
   readonly holds_requests?: true | undefined;
   /** The member ID of a primary that has stalled and is within its grace period. Absent otherwise. */
   readonly awaited_primary?: number | undefined;
-  /** Absent if there are none. */
-  readonly set_aside?: SetAside | undefined;
   /**
    * One line for each replaced file that another process still has open on this node. Absent if there are
    * none.
@@ -198,7 +194,7 @@ export interface DirectoryReport {
   readonly costly: readonly string[];
   /** The directories with files that this node has moved aside. */
   readonly set_aside: readonly string[];
-  /** The directories with files that a rollback has removed. Absent in releases up to 0.6.0. */
+  /** The directories with files that a rollback has removed. */
   readonly discarded?: readonly string[];
 }
 
@@ -206,12 +202,6 @@ export interface DirectoryReport {
 export type ProxyTotals = Readonly<
   Record<'waiting' | 'requests_total' | 'retried_total' | 'failed_total' | 'refused_total', number>
 >;
-
-/** The databases that this node has moved away from the `--keep` paths, and their total size. */
-export interface SetAside {
-  readonly files: number;
-  readonly bytes: number;
-}
 
 export interface HeldBack {
   readonly p50_ms: number;
@@ -221,7 +211,6 @@ export interface HeldBack {
 /** The `kept` section of `/status`: the managed program as seen by one node. */
 export interface KeptStatus extends Omit<
   ProgramReport,
-  | 'wal_bytes'
   | 'held_back'
   | 'lately'
   | 'problem'
@@ -362,7 +351,7 @@ export function keptStatus(
   since_ms: (member: number) => number | null,
 ): KeptStatus {
   const primary = primaryAmong(members);
-  const { program, file, bytes, epoch, starts, set_aside } = report;
+  const { program, file, bytes, epoch, starts } = report;
   const fronts = members.find(({ node }) => node === self)?.fronts ?? '';
   const { address, pid, health } =
     primary ?? members.find((one) => one.is_present && phaseOf(one) !== 'replica') ?? {};
@@ -378,7 +367,6 @@ export function keptStatus(
     bytes,
     epoch,
     starts,
-    ...(set_aside && { set_aside }),
     ...(report.in_use && { in_use: report.in_use }),
     ...(report.directory && { directory: report.directory }),
     ...(report.copy && { copy: report.copy }),
@@ -427,7 +415,6 @@ export function whyNotServed(
   if (kept === undefined) return undefined;
   const { runs_on, problem } = kept;
   if (runs_on !== null) return problem === null ? undefined : { code: 'program-blocked', text: problem };
-  // The status page of a 0.4.0 node recognizes this prefix.
   const text = 'the program is not running';
   return problem === null
     ? { code: 'program-stopped', text }

@@ -52,6 +52,8 @@ export interface LogCompactorOptions {
   readonly transfer?: Pick<SnapshotTransfer, 'lacks_space' | 'status'>;
   /** The first entry that the continuous backup still needs, if any. */
   readonly needed?: () => Entry | undefined;
+  /** The entry of the snapshot from which a wrong state would be rebuilt, if that must be retained. */
+  readonly verified?: () => Entry | undefined;
   /** Measures the free space in the data directory. Undefined means unlimited. */
   readonly freeBytes: () => Promise<number> | undefined;
   readonly dispatch: (event: Event) => void;
@@ -194,10 +196,12 @@ export class LogCompactor {
 
   /** The entries that the holds, the backup and the application need, unless they are already compacted. */
   #neededEntries(): Entry[] {
-    const { state, snapshots, holds, needed } = this.#options;
+    const { state, snapshots, holds, needed, verified } = this.#options;
     const entries = holds.entries();
     const for_backup = needed?.();
     if (for_backup !== undefined) entries.push(for_backup);
+    const for_rebuild = verified?.();
+    if (for_rebuild !== undefined && for_rebuild < this.#target) entries.push(for_rebuild);
     const { active_version } = state.learner;
     // Until there is a later snapshot, the application can restart only from that of its cutover.
     if (active_version?.from !== undefined && isObsolete(active_version, snapshots.newest?.entry ?? 0)) {

@@ -6,6 +6,7 @@
  *     SnapshotTransfer     receives a snapshot in place of entries that no peer has any more
  *     SnapshotSelector     selects the snapshot that the application loads
  *     SnapshotRepair       fetches damaged objects from peers
+ *     Drafts               saves the files of audits, which may become snapshots
  *     LogHolds             retains a snapshot and the log after it for a peer, the application or the backup
  *
  * A node starts in three steps. `open` reads the directory, `restore` initializes the core's state before the
@@ -18,6 +19,7 @@
  * - A snapshot beyond the commit index is one to install. A snapshot that is only fetched as a copy is
  *   therefore stored after the journal has durably reached its entry (`#copy`).
  */
+import { describeError } from '../../common/errors.js';
 import { restore } from '../../core/agent.js';
 import type { AgentState } from '../../core/state/state.js';
 import {
@@ -45,7 +47,10 @@ import { AttachmentStore, type AttachmentSource } from '../../snapshots/attachme
 import { ObjectFault } from '../../snapshots/object-reader.js';
 import { parseObjectNames } from '../../snapshots/objects.js';
 import type { ObjectFetch } from '../../snapshots/snapshot-objects.js';
-import { savedBytes, Snapshots, stateBytes } from '../../snapshots/snapshots.js';
+import { SetAsideStates } from '../../snapshots/set-aside-states.js';
+import { savedBytes, Snapshots, stateBytes, type StoredSnapshot } from '../../snapshots/snapshots.js';
+import { Drafts } from './drafts.js';
+import { newestVerified, NO_AUDITS, type SnapshotAudits } from './snapshot-audits.js';
 import { LogHolds, type Hold } from './log-holds.js';
 import { SnapshotRepair } from './snapshot-repair.js';
 import { SnapshotSelector } from './snapshot-selector.js';
@@ -125,6 +130,12 @@ export class NodeSnapshots {
   /** Receives a snapshot in place of entries that this node lacks. */
   readonly transfer: SnapshotTransfer;
   readonly attachments: AttachmentStore;
+  readonly set_aside: SetAsideStates;
+  /** Set it before `attach`. */
+  audits: SnapshotAudits = NO_AUDITS;
+  #drafts: Drafts | undefined;
+  /** The last copy that the scheduler has begun. */
+  #routine_copy: Promise<void> | undefined;
   /** The entry after the last one whose attachment was replaced by a snapshot. */
   first_intact = entryOf(0);
   /** The connections for attachments, by address. */
@@ -148,6 +159,7 @@ export class NodeSnapshots {
     private readonly host: Host,
   ) {
     this.attachments = new AttachmentStore(host);
+    this.set_aside = new SetAsideStates(host.storage, host.directory);
     this.#holds = new LogHolds(host.now_ms, host.hold_ms);
     const first = (): Entry => this.#deps?.state.learner.first ?? entryOf(0);
     this.#repair = new SnapshotRepair({
@@ -254,12 +266,14 @@ export class NodeSnapshots {
       snapshots: this.snapshots,
       attachments: this.attachments,
       holds: this.#holds,
+      audits: this.audits,
       transfer: this.transfer,
       freeBytes: () => this.host.storage.freeBytes?.(this.host.directory),
       dispatch: (event) => driver.dispatch(event),
-      copy: (least) => this.#copy(deps, least),
+      copy: (least) => (this.#routine_copy = this.#copy(deps, least)),
       durable: (known) => this.#flushes.until(known),
     });
+    this.#drafts = new Drafts(state, this.snapshots, this.#scheduler);
     // The previous incarnation may have crashed between saving a snapshot and compacting the log.
     await this.#scheduler.compact(false);
     this.attachments.attach({
@@ -269,6 +283,24 @@ export class NodeSnapshots {
     });
     // An interrupted transfer can leave any number of objects, so the start does not wait for their removal.
     if (this.snapshots.has_objects) this.#collecting = this.snapshots.collect(this.#stopping.signal);
+  }
+
+  /** Available after `attach`. */
+  get drafts(): Drafts {
+    if (this.#drafts === undefined) throw new Error('the node has not started yet');
+    return this.#drafts;
+  }
+
+  /**
+   * The snapshot of entry `least` or later that a peer or a backup receives. The newest may still await its audit, so a
+   * verified one is preferred.
+   */
+  #shared(least: number): StoredSnapshot | undefined {
+    const { is_available, is_suspect } = this.audits;
+    const learner = this.#deps?.state.learner;
+    const snapshots = this.snapshots.usable.filter(({ entry }) => entry >= least);
+    if (learner === undefined || !(is_available || is_suspect)) return snapshots.at(-1);
+    return newestVerified(snapshots, this.audits, learner) ?? (is_suspect ? undefined : snapshots.at(-1));
   }
 
   /** The entries of the local snapshots, oldest first. */
@@ -329,7 +361,7 @@ export class NodeSnapshots {
    */
   async openForPeer(name: string, entry: Entry, objects?: WantedObjects): Promise<OpenSnapshot | undefined> {
     if (objects !== undefined) return this.#openObjects(name, objects);
-    const opened = await this.snapshots.open(name, entry);
+    const opened = await this.snapshots.open(name, entry, () => this.#shared(entry));
     if (opened === undefined) return undefined;
     const hold = name === NEWEST_SNAPSHOT ? undefined : this.#holds.add(opened.entry);
     return {
@@ -381,14 +413,17 @@ export class NodeSnapshots {
     }
   }
 
-  /** Returns the newest snapshot if it is later than `after`. With `may_save`, saves one if there is none. */
+  /** Returns a snapshot that is later than `after`, if any. With `may_save`, saves one if there is none. */
   async forBackup(after: Entry, may_save: boolean): Promise<{ name: string; entry: Entry } | undefined> {
+    const lacks = may_save && this.newest <= after;
+    const is_unverified = (this.#shared(after + 1)?.entry ?? 0) > this.audits.verified_to;
+    if ((lacks || is_unverified) && this.audits.is_available) await this.audits.verify(lacks);
     if (may_save && this.newest <= after && this.can_save && !this.#scheduler?.busy) {
       await this.saveNow();
       await this.#scheduler?.compact();
     }
-    const { newest } = this.snapshots;
-    if (newest === undefined || newest.entry <= after) return undefined;
+    const newest = this.#shared(after + 1);
+    if (newest === undefined) return undefined;
     this.hold(newest.entry);
     return { name: newest.name, entry: newest.entry };
   }
@@ -414,9 +449,16 @@ export class NodeSnapshots {
    * Fetches a snapshot of entry `least` or later, preferably from the member `from`. Rejects with all reasons
    * if no member has one.
    */
-  copy(least: Entry, from?: AgentIndex): Promise<void> {
-    if (this.#deps === undefined) return Promise.reject(new Error('the node has not started yet'));
-    return this.#copy(this.#deps, least, from);
+  async copy(least: Entry, from?: AgentIndex): Promise<void> {
+    if (this.#deps === undefined) throw new Error('the node has not started yet');
+    const wanted = Math.max(least, this.newest + 1);
+    try {
+      await this.#copy(this.#deps, least, from);
+    } catch (error) {
+      // A snapshot cannot be received twice at once, and the scheduler may have asked for it first.
+      await this.#routine_copy?.catch(() => undefined);
+      if (this.newest < wanted) throw error;
+    }
   }
 
   async #copy({ state, journal, driver }: SnapshotDeps, least: Entry, first?: AgentIndex): Promise<void> {
@@ -441,7 +483,7 @@ export class NodeSnapshots {
         await this.#copyFrom(peer, least, transfer);
         return;
       } catch (error) {
-        reasons.push(error instanceof Error ? error.message : String(error));
+        reasons.push(describeError(error));
       } finally {
         this.#copies.delete(transfer);
       }

@@ -2,8 +2,9 @@
  * Decides when a node saves or fetches a snapshot, after which it compacts the log (spec.md, "Snapshots").
  *
  * A snapshot is due when the log has grown by `log_bytes`, or by the cost of the last snapshot if that is
- * larger, so a large state is saved less often. A follower saves its own. Saving blocks the application, so
- * the leader of an `--app` cluster first tries to fetch a follower's snapshot. With little free space,
+ * larger, so a large state is saved less often. If the nodes can compare their states, it is the draft of an audit
+ * (`retain`). Otherwise a follower saves its own. Saving blocks the application, so the leader of an `--app`
+ * cluster first tries to fetch a follower's snapshot, unless it takes part in audits. With little free space,
  * snapshots are taken early. `SpaceReclaimer` adds those that free the space of deleted data. An application's
  * first snapshot is due at once, because only a snapshot can replace a database that does not match the log.
  *
@@ -18,21 +19,24 @@
  *   attempt, and never stops the node.
  */
 import { snapshotOf } from '../../core/safety/installation.js';
+import { assertInvariant } from '../../core/state/invariants.js';
 import type { AgentState } from '../../core/state/state.js';
 import { isObsolete } from '../../core/types/app-version.js';
 import { FORMAT, type Configuration } from '../../core/types/configuration.js';
 import type { AgentIndex, Entry, Position } from '../../core/types/ids.js';
 import { indexOf } from '../../core/types/membership.js';
-import type { PendingAction } from '../../core/types/pending-action.js';
+import type { Snapshot } from '../../core/types/snapshot.js';
+import type { SaveResult } from '../../snapshots/save-result.js';
 import { describeError } from '../../common/errors.js';
 import type { LaggingDownload } from '../../driver/ports.js';
 import type { Journal } from '../../journal/journal.js';
 import { DamagedStateError } from '../../snapshots/snapshot-objects.js';
-import { stateBytes, type StoredSnapshot } from '../../snapshots/snapshots.js';
+import { stateBytes, type Draft, type StoredSnapshot } from '../../snapshots/snapshots.js';
 import { nextConfiguration } from '../members/plan.js';
 import { LogCompactor, type LogCompactorOptions } from './log-compactor.js';
 import type { Hold } from './log-holds.js';
 import { learnerBefore } from './past-learner.js';
+import { newestVerified, NO_AUDITS, type SnapshotAudits } from './snapshot-audits.js';
 import { hasShrunk, SpaceReclaimer, type Reclamation, type SpaceUsage } from './space-reclaimer.js';
 
 /** Four segments, or about 270,000 small entries, which an application replays within seconds. */
@@ -46,6 +50,15 @@ const MAX_JITTER = 1.5;
  * follower has.
  */
 const LEADER_GROWTH = 2;
+
+/**
+ * While audits are possible, a node saves an unverified snapshot only at this multiple of the threshold. It also
+ * bounds the log that is retained for the last verified snapshot.
+ */
+const UNVERIFIED_GROWTH = 4;
+
+/** If a member needs a snapshot, the others retain theirs from this growth on, so that one audit serves all. */
+const EARLY_GROWTH = 0.5;
 
 /**
  * A snapshot within a large transaction of a managed program stores and verifies the staged data, all of it
@@ -113,12 +126,7 @@ export interface SavingApp {
    * the alarms and calls pending at that point; rejects on failure. `has_writes`: those entries include a
    * client's request. `discards_empty`: an empty file will not be used.
    */
-  save(
-    entry: Entry,
-    file: string,
-    has_writes: boolean,
-    discards_empty: boolean,
-  ): Promise<readonly PendingAction[]>;
+  save(entry: Entry, file: string, has_writes: boolean, discards_empty: boolean): Promise<SaveResult>;
   /** Called when the snapshot of the last `save` is complete. */
   onSaved?(saved: SavedFile): void;
 }
@@ -126,6 +134,7 @@ export interface SavingApp {
 export interface SnapshotSchedulerOptions extends LogCompactorOptions {
   readonly journal: Pick<Journal, 'appended' | 'bytesSince' | 'compact' | 'first' | 'readRange'>;
   readonly app: SavingApp;
+  readonly audits?: SnapshotAudits;
   /** The size of a managed program's files; undefined if it is unknown. */
   readonly fileBytes?: () => number | undefined;
   /** Minimum journal growth between snapshots. */
@@ -159,6 +168,8 @@ interface SaveOptions {
   readonly probed?: StoredSnapshot | undefined;
   /** The first requests often change nothing, so an empty file is then discarded instead of being reported. */
   readonly is_first?: boolean;
+  /** No client waits for the snapshot, so it is checked for damage. */
+  readonly is_routine?: boolean;
 }
 
 export class SnapshotScheduler {
@@ -175,12 +186,14 @@ export class SnapshotScheduler {
   #follow_up_ms = Infinity;
   #is_measuring = false;
   #failed_saves = 0;
+  readonly #audits: SnapshotAudits;
   readonly #compactor: LogCompactor;
   readonly #reclaimer = new SpaceReclaimer();
 
   constructor(options: SnapshotSchedulerOptions) {
     this.#options = options;
-    this.#compactor = new LogCompactor(options);
+    this.#compactor = new LogCompactor({ ...options, verified: () => this.#rebuild_base });
+    this.#audits = options.audits ?? NO_AUDITS;
     this.#delay = this.#randomDelay();
   }
 
@@ -202,6 +215,62 @@ export class SnapshotScheduler {
     return app.can_save && state.learner.configuration !== undefined && !state.learner.is_membership_ahead;
   }
 
+  get #rebuild_base(): Entry | undefined {
+    const { state, snapshots } = this.#options;
+    const entry = newestVerified(snapshots.usable, this.#audits, state.learner)?.entry;
+    if (entry === undefined) return undefined;
+    return this.#compactor.bytesSince(entry) <= UNVERIFIED_GROWTH * this.#threshold_bytes ? entry : undefined;
+  }
+
+  /** Whether a draft would fit. */
+  get has_room(): boolean {
+    return !this.#compactor.is_space_short;
+  }
+
+  /** Whether a routine snapshot is due, or nearly so if `is_early`. */
+  wantsSnapshot(is_early = false): boolean {
+    const growth = is_early ? EARLY_GROWTH : this.#delay;
+    return this.#growth >= growth || this.#options.now_ms() >= this.#follow_up_ms;
+  }
+
+  get #awaits_audit(): boolean {
+    const { is_available, takes_part } = this.#audits;
+    return is_available && takes_part && this.#growth < UNVERIFIED_GROWTH;
+  }
+
+  /** Calls `work` at once, and starts no other work until it has settled. The scheduler must not be `busy`. */
+  exclusively<Result>(work: () => Promise<Result>): Promise<Result> {
+    assertInvariant(this.#busy === undefined, 'snapshots are saved one at a time', {});
+    const working = work();
+    this.#busy = working.catch(() => undefined).finally(() => (this.#busy = undefined));
+    return working;
+  }
+
+  /**
+   * Makes the draft of an audit a snapshot, unless there is a later one. `base` is the node's part of a recent earlier
+   * state, which spares reading the journal from the last snapshot on.
+   */
+  async retain(draft: Draft, { open }: SaveResult, base: Snapshot | undefined): Promise<void> {
+    const { state, journal, snapshots, dispatch } = this.#options;
+    while (this.#busy !== undefined) await this.#busy;
+    const { newest } = snapshots;
+    if (this.#stopped || (newest?.entry ?? 0) > draft.entry) return snapshots.discard(draft);
+    await this.exclusively(async () => {
+      const began_ms = this.#options.now_ms();
+      const start = base ?? (newest && (await snapshots.read(newest)));
+      const learner = await learnerBefore(draft.entry, state.config, start, journal);
+      if (learner.configuration === undefined) throw new Error('snapshots were not enabled at that entry');
+      dispatch({ type: 'saving' });
+      const answers = state.clients.answers.cache.below(draft.entry);
+      const snapshot = { ...snapshotOf({ learner }, learner.configuration, answers), open };
+      await this.#finish(draft, snapshot, journal.appended, began_ms);
+      await snapshots.removeTwins();
+      this.#delay = this.#randomDelay();
+      this.#follow_up_ms = Infinity;
+      await this.compact();
+    });
+  }
+
   /** Call when the commit index advances. */
   poll(): void {
     const { learner, catchup } = this.#options.state;
@@ -216,29 +285,24 @@ export class SnapshotScheduler {
    * are omitted because the recipients have them.
    */
   async saveNow(answers_from?: Entry): Promise<Entry> {
-    await this.#busy;
+    while (this.#busy !== undefined) await this.#busy;
     const { state, snapshots } = this.#options;
     const { configuration, committed } = state.learner;
     if (configuration === undefined) throw new Error('snapshots have not been enabled in the log yet');
     if (snapshots.newest?.entry === committed) return committed;
-    const saving = this.#save(configuration, { answers_from });
-    this.#busy = saving.catch(() => undefined).finally(() => (this.#busy = undefined));
-    return saving;
+    return this.exclusively(() => this.#save(configuration, { answers_from }));
   }
 
   /** Saves a snapshot of the committed entries below `entry`. The application must have stopped there. */
   async saveBefore(entry: Entry): Promise<void> {
-    await this.#busy;
+    while (this.#busy !== undefined) await this.#busy;
     const { state, journal, snapshots } = this.#options;
-    const save = async (): Promise<void> => {
+    await this.exclusively(async () => {
       const base = snapshots.newest && (await snapshots.read(snapshots.newest));
       const learner = await learnerBefore(entry, state.config, base, journal);
       if (learner.configuration === undefined) throw new Error('snapshots were not enabled at that entry');
       await this.#save(learner.configuration, { learner });
-    };
-    const saving = save();
-    this.#busy = saving.catch(() => undefined).finally(() => (this.#busy = undefined));
-    return saving;
+    });
   }
 
   /** Call every second. Holds end and disks fill without a commit, and a full disk prevents commits. */
@@ -380,7 +444,7 @@ export class SnapshotScheduler {
     if (this.#lacks_first && this.#may_retry && (this.can_save || this.#is_first_offered)) return true;
     if (this.#is_follow_up_due || (this.#must_supersede && this.#may_retry)) return true;
     const since = snapshots.newest?.entry ?? state.learner.first;
-    if (state.learner.committed > since) return this.#growth >= this.#due_growth || this.#is_urgent;
+    if (state.learner.committed > since) return this.#has_grown || this.#is_urgent;
     // Compaction needs two snapshots. A full disk prevents commits, so the second may have the same entry.
     const frees_space =
       state.learner.committed === since && this.#compactor.covered_bytes > MIN_URGENT_LOG_BYTES;
@@ -407,12 +471,16 @@ export class SnapshotScheduler {
 
   get #is_follow_up_due(): boolean {
     if (this.#options.now_ms() < this.#follow_up_ms) return false;
-    return this.can_save && this.#may_interrupt && !this.#is_postponed;
+    return this.can_save && this.#may_interrupt && !this.#is_postponed && !this.#awaits_audit;
   }
 
   get #is_postponed(): boolean {
     const { state, attachments } = this.#options;
     return attachments?.isWithinTransaction(state.learner.committed) === true;
+  }
+
+  get #has_grown(): boolean {
+    return this.#growth >= this.#due_growth && !this.#awaits_audit;
   }
 
   get #due_growth(): number {
@@ -490,7 +558,8 @@ export class SnapshotScheduler {
     if (snapshots.has_objects || (attachments?.bytesSince(0) ?? 0) > 0) return true;
     const answers = state.proposer.term !== undefined && state.learner.membership.members.length > 1;
     const is_needed = this.#is_urgent || this.#must_supersede || this.#lacks_first;
-    return !answers || this.#growth >= LEADER_GROWTH || is_needed;
+    const limit = this.#audits.is_available ? UNVERIFIED_GROWTH : LEADER_GROWTH;
+    return !answers || this.#growth >= limit || is_needed;
   }
 
   async #work(configuration: Configuration): Promise<void> {
@@ -499,8 +568,9 @@ export class SnapshotScheduler {
     const before = snapshots.newest;
     this.#follow_up_ms = Infinity;
     try {
-      if (saves) await this.#save(configuration, { is_first: this.#lacks_first });
-      else await copy(this.#least_useful);
+      if (saves) {
+        await this.#save(configuration, { is_first: this.#lacks_first, is_routine: !this.#lacks_first });
+      } else await copy(this.#least_useful);
       this.#delay = this.#randomDelay();
       await this.compact();
     } catch (error) {
@@ -525,9 +595,15 @@ export class SnapshotScheduler {
 
   async #save(
     configuration: Configuration,
-    { answers_from, learner = this.#options.state.learner, probed, is_first = false }: SaveOptions = {},
+    {
+      answers_from,
+      learner = this.#options.state.learner,
+      probed,
+      is_first = false,
+      is_routine,
+    }: SaveOptions = {},
   ): Promise<Entry> {
-    const { state, journal, snapshots, app, dispatch, durable, log, now_ms } = this.#options;
+    const { state, journal, snapshots, app, dispatch, now_ms } = this.#options;
     await snapshots.makeDirectory();
     const began_ms = now_ms();
     dispatch({ type: 'saving' });
@@ -539,24 +615,36 @@ export class SnapshotScheduler {
     const known = journal.appended;
     const draft = snapshots.begin(entry);
     try {
-      const open = await app.save(entry, draft.app_file, learner.sessions.sessions.size > 0, is_first);
+      const { open } = await app.save(entry, draft.app_file, learner.sessions.sessions.size > 0, is_first);
       this.#reclaimer.onSaved(began_ms, now_ms());
       if (is_first && (await snapshots.appBytesOf(draft)) === 0) throw new EmptyStateError();
       // Retaining the probe would shorten the log that a lagging member needs, and free nothing.
       if (probed !== undefined && !hasShrunk(probed, await snapshots.appBytesOf(draft))) {
         throw new UnchangedSizeError();
       }
-      await durable(known);
-      const saved = await snapshots.finish(draft, { ...snapshot, open });
-      app.onSaved?.(saved);
-      const ms = Math.round(now_ms() - began_ms);
-      log('info', 'snapshot', 'snapshot saved', { entry, bytes: stateBytes(saved), ms });
+      const damage = is_routine === true ? await this.#audits.damageOf(draft.app_file) : undefined;
+      if (damage !== undefined) {
+        throw new DamagedStateError(`the application's database is damaged: ${damage}`);
+      }
+      await this.#finish(draft, { ...snapshot, open }, known, began_ms);
       return entry;
     } catch (error) {
       await snapshots.discard(draft);
       if (error instanceof DamagedStateError) app.discardState?.();
       throw error;
     }
+  }
+
+  /** `known` is the position of the journal when the commit index had reached the draft's entry. */
+  async #finish(draft: Draft, snapshot: Snapshot, known: Position, began_ms: number): Promise<void> {
+    const { snapshots, app, durable, log, now_ms } = this.#options;
+    const { entry } = draft;
+    await durable(known);
+    const saved = await snapshots.finish(draft, snapshot);
+    app.onSaved?.(saved);
+    const ms = Math.round(now_ms() - began_ms);
+    const is_verified = entry <= this.#audits.verified_to;
+    log('info', 'snapshot', 'snapshot saved', { entry, bytes: stateBytes(saved), ms, is_verified });
   }
 
   /** See `LogCompactor.compact`. */

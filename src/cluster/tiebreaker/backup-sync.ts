@@ -14,7 +14,7 @@ const MAX_HELD_LENGTH = 64 * 2 ** 20;
 /** Accounts for the memory of a reply apart from its value. */
 const REPLY_OVERHEAD = 256;
 
-const BLOCKED = 'this node runs alone with --backup-sync, and the backup has not received the latest writes';
+const BLOCKED = 'this node is the only voter, and the backup has not received the latest writes';
 
 export interface BackupSyncOptions {
   readonly state: AgentState;
@@ -36,7 +36,7 @@ interface Held {
 }
 
 /**
- * `--backup-sync`: holds each response until the entries that it may depend on have a second copy, in the
+ * Holds each response until the entries that it may depend on have a second copy, in the
  * backup or on another voter. Entries that several voters have chosen never wait.
  */
 export class BackupSync implements ReplyGate {
@@ -151,13 +151,13 @@ export class BackupSync implements ReplyGate {
   }
 }
 
-/** Returns undefined without `--backup-sync`. */
+/** Returns undefined without a backup, and with `--backup-async`. */
 export function openBackupSync(
   { options, state }: { readonly options: AgentOptions; readonly state: AgentState },
   backup: BackupSyncOptions['backup'] & { onUploaded(listener: () => void): unknown },
   peers: BackupSyncOptions['peers'],
 ): BackupSync | undefined {
-  if (options.backup_sync !== true) return undefined;
+  if (options.backup === undefined || options.backup_sync === false) return undefined;
   const sync = new BackupSync({ state, backup, peers, after: afterTimeout, now_ms: () => performance.now() });
   backup.onUploaded(() => sync.poll());
   return sync;

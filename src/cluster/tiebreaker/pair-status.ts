@@ -27,7 +27,7 @@ export interface PairInputs {
   readonly is_peer_current: boolean;
   /** The result of `backupCopyText`. */
   readonly backup: string;
-  /** Why `--backup-sync` would hold all responses of a node that runs alone. */
+  /** Why the backup would hold all responses of a node that runs alone. */
   readonly sync_problem?: string | undefined;
   readonly successor?: Successor | undefined;
   readonly command: CommandLine;
@@ -172,7 +172,10 @@ function whyUnprotected(inputs: PairInputs): readonly [string, string] | undefin
   }
   if (theirs.problem !== '') return [`member ${other.id} cannot use the bucket: ${theirs.problem}`, access];
   if (inputs.sync_problem !== undefined) {
-    return [`${inputs.sync_problem}, and --backup-sync waits for it`, 'See the backup in "paxosd status".'];
+    return [
+      `${inputs.sync_problem}, and a node that runs alone waits for it`,
+      'See the backup in "paxosd status".',
+    ];
   }
   const soon =
     'The leader corrects this within seconds, provided that all members are up and run this release.';

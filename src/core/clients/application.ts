@@ -1,6 +1,5 @@
 import { entry as entryOf } from '../types/ids.js';
 import {
-  changedVersion,
   isActiveVersion,
   respectsSkips,
   mayBegin,
@@ -31,7 +30,7 @@ type Attached = Event & { readonly type: 'app-attached' };
 type AppEvent = Event & {
   readonly type:
     | ('app-attached' | 'app-version' | 'app-confirmed' | 'app-busy' | 'app-detached' | 'app-response')
-    | ('app-window' | 'app-invalid' | 'recalled' | 'read-answered');
+    | ('app-doubted' | 'app-required' | 'app-window' | 'app-invalid' | 'recalled' | 'read-answered');
 };
 
 export function handle(agent: AgentState, out: Outbox, event: AppEvent): void {
@@ -42,6 +41,13 @@ export function handle(agent: AgentState, out: Outbox, event: AppEvent): void {
       return onVersion(agent, out, event.version);
     case 'app-confirmed':
       agent.clients.answers.is_confirmed = event.is_confirmed;
+      return;
+    case 'app-doubted':
+      agent.clients.answers.is_doubted = event.is_doubted;
+      if (event.from !== undefined) agent.clients.answers.cache.cut(event.from);
+      return;
+    case 'app-required':
+      agent.clients.answers.is_required = true;
       return;
     case 'app-busy':
       agent.clients.answers.busy = event.busy;
@@ -66,15 +72,8 @@ export function handle(agent: AgentState, out: Outbox, event: AppEvent): void {
 }
 
 function onVersion(agent: AgentState, out: Outbox, version: string | undefined): void {
-  const { answers } = agent.clients;
-  const { active_version } = agent.learner;
-  answers.version = version;
-  if (runsActiveVersion(agent)) return;
-  // The application was assumed to run the active version, so its cached responses may be wrong.
-  if (active_version !== undefined && version === changedVersion(active_version.version)) {
-    answers.cache.cut(entryOf(0));
-  }
-  detachApplication(agent, out);
+  agent.clients.answers.version = version;
+  if (!runsActiveVersion(agent)) detachApplication(agent, out);
 }
 
 /**

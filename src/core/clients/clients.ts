@@ -44,7 +44,6 @@ import {
   CLIENT_IDS_PER_ROUND,
   MessageType,
   roundOfClientId,
-  unusedIds,
   type ClientConn,
   type ClientConnectRequest,
   type ClientRequest,
@@ -58,9 +57,16 @@ import { awaitsTransport, whyTooLarge } from './large-values.js';
 import type { Outbox } from '../state/outbox.js';
 import { hasCapacity, isSettled, proposeNew } from '../safety/proposer.js';
 import { outranks } from '../types/round.js';
+import { hasLoneSurrogate, LONE_SURROGATE_TEXT } from '../types/value.js';
 import { isForgotten, newNumbers, lookUpRequest } from '../collections/sessions.js';
 import type { AgentState } from '../state/state.js';
-import { areResultsFinal, awaitsProcess, runsActiveVersion } from '../state/versions.js';
+import {
+  areResultsFinal,
+  awaitsProcess,
+  isAppAbsent,
+  isAppAhead,
+  runsActiveVersion,
+} from '../state/versions.js';
 import type { Connection, Queued } from '../state/clients-state.js';
 import type { LeaderState } from '../state/proposer-state.js';
 
@@ -118,6 +124,9 @@ function onSessionlessRead(
   }
   if (agent.not_ready !== undefined && fresh === undefined) {
     return fail(agent, out, connection.name, request, 'no-leader', agent.not_ready.text);
+  }
+  if (hasLoneSurrogate(value)) {
+    return fail(agent, out, connection.name, request, 'malformed', LONE_SURROGATE_TEXT);
   }
   admitRead(agent, out, connection, request, value, fresh);
 }
@@ -241,7 +250,7 @@ function whyNotResumed(
 ): [ErrorCode, string] | undefined {
   const issuer = roundOfClientId(id);
   const k = id % CLIENT_IDS_PER_ROUND;
-  const is_ours = k > unusedIds(agent.config.cluster) && k <= term.issued;
+  const is_ours = k > (agent.config.skipped_ids ?? 0) && k <= term.issued;
   if (k === 0 || outranks(issuer, term.round) || (issuer === term.round && !is_ours)) {
     return ['no-such-session', `no leader has issued the id ${id}; connect without an id to get one`];
   }
@@ -292,6 +301,9 @@ function onRequest(
   if (!is_read && handleDuplicate(agent, out, connection, decree)) return;
   const refusal = whyTooLarge(agent, message, decree);
   if (refusal !== undefined) return fail(agent, out, connection.name, own, 'value-too-large', refusal);
+  if (hasLoneSurrogate(message.value)) {
+    return fail(agent, out, connection.name, own, 'malformed', LONE_SURROGATE_TEXT);
+  }
   if (is_read) admitRead(agent, out, connection, own, decree.value);
   else enqueue(agent, out, term, queued);
 }
@@ -499,6 +511,9 @@ function whyQueued(agent: ClientContext, is_app_full: boolean): [[ErrorCode, Err
 }
 
 function whyDelayed(agent: ClientContext, is_app_full: boolean): string {
+  if (isAppAbsent(agent)) return 'the application is not connected to the leader';
+  if (isAppAhead(agent)) return "the state of the leader's application belongs to another log";
+  if (agent.clients.answers.is_doubted === true) return "the state of the leader's application is in doubt";
   if (awaitsProcess(agent)) return "the leader's application has not started yet";
   if (is_app_full) return 'the application has not completed the earlier requests';
   return `the request could not be proposed within ${agent.config.request_timeout_ms} ms`;

@@ -13,7 +13,7 @@ import { MessageType, type ClientConnectRequest, type ClientRequest } from '../t
  * the log must record that, and a majority must be reachable over TCP. Otherwise it would block the responses
  * to all later entries. So only requests with large values wait for the transport.
  */
-type ClientContext = Pick<AgentState, 'clients' | 'learner' | 'proposer'>;
+type ClientContext = Pick<AgentState, 'acceptor' | 'clients' | 'learner' | 'proposer'>;
 
 /**
  * Whether the request must wait for the large-value transport. If so, asks the driver to open it, unless that

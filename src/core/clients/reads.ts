@@ -27,7 +27,7 @@ import type { Connection } from '../state/clients-state.js';
 import type { LeaderState } from '../state/proposer-state.js';
 import type { LeadershipCheck, Read, ReadsState } from '../state/reads-state.js';
 import type { AgentState } from '../state/state.js';
-import { finalIndexOf } from '../state/versions.js';
+import { finalIndexOf, isAppAbsent, isAppAhead } from '../state/versions.js';
 import { fail, settle, startTicking, TICKS_PER_TIMEOUT } from './connections.js';
 import { readsAwaitApp, roomForReads } from '../state/app-window.js';
 import { expireQueue, takeReads } from './fair-queue.js';
@@ -64,8 +64,11 @@ const SLOW_CHECK_MS = 10;
 const MAX_CHECKS_IN_FLIGHT = 32;
 
 /** Whether the local application can serve a read now. */
-export function servesReads({ clients }: Pick<AgentState, 'clients'>): boolean {
-  return clients.answers.app === 'attached' && clients.reads.known;
+export function servesReads(
+  agent: Pick<AgentState, 'acceptor' | 'learner' | 'proposer' | 'clients'>,
+): boolean {
+  const { answers, reads } = agent.clients;
+  return answers.app === 'attached' && reads.known && !isAppAhead(agent);
 }
 
 /**
@@ -74,9 +77,10 @@ export function servesReads({ clients }: Pick<AgentState, 'clients'>): boolean {
  * application.
  */
 export function awaitsReadHandler(
-  { clients, learner, proposer }: ReadContext,
+  agent: ReadContext,
   message: ClientConnectRequest | ClientRequest,
 ): boolean {
+  const { clients, proposer } = agent;
   if (message.type !== MessageType.ClientRequest || message.read !== true) return false;
   if (proposer.term === undefined) return false;
   switch (clients.answers.app) {
@@ -86,7 +90,7 @@ export function awaitsReadHandler(
       return true;
     case 'none':
       // An application that connects on its own would receive the entry when it returns.
-      return clients.reads.known || learner.active_version !== undefined;
+      return clients.reads.known || isAppAbsent(agent);
   }
 }
 
@@ -422,7 +426,7 @@ export function onReaderAttached(
   const { submitted, check } = reads;
   const early = check?.isAhead === true ? [...check.reads.values()] : [];
   const open = [...submitted.values(), ...early.filter((read) => read.response === undefined)];
-  if (known) submitReads(out, entryOf(Math.max(reads.index, check?.index ?? 0)), open);
+  if (known && !isAppAhead(agent)) submitReads(out, entryOf(Math.max(reads.index, check?.index ?? 0)), open);
   else {
     failReads(
       agent,

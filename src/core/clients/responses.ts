@@ -17,7 +17,7 @@ import { fail, settle, startTicking, TICKS_PER_TIMEOUT } from './connections.js'
 import { unusedNumber } from './numbers.js';
 import type { Outbox } from '../state/outbox.js';
 import type { AgentState } from '../state/state.js';
-import { hasOpenChange } from '../state/versions.js';
+import { echoes, hasOpenChange } from '../state/versions.js';
 import type { Connection } from '../state/clients-state.js';
 import type { Waiter } from '../state/responses-state.js';
 import { textOf, type Value } from '../types/value.js';
@@ -230,7 +230,7 @@ function respondFromEntry(
     return sendResponse(agent, out, connection, request, entry, answers.cache.get(entry));
   }
   if (entry < answers.answered) return failEvicted(agent, out, connection, request, entry);
-  if (answers.app === 'none') respond(agent, out, connection, request, entry, executed.value);
+  if (echoes(agent)) respond(agent, out, connection, request, entry, executed.value);
   else awaitEntry(agent, out, connection, executed, entry);
 }
 
@@ -258,7 +258,7 @@ export function onApplied(agent: ResponseContext, out: Outbox, folded: AppliedEn
   const waiters = all.every(({ requested }) => requested === decree)
     ? all
     : all.filter((waiter) => matchesWaiter(agent, out, folded, waiter));
-  if (verdict.kind === 'new' && answers.app !== 'none' && entry >= answers.answered) {
+  if (verdict.kind === 'new' && !echoes(agent) && entry >= answers.answered) {
     if (waiters.length === 0) answers.waiters.delete(entry);
     else if (waiters !== all) answers.waiters.set(entry, waiters);
     return;
@@ -267,7 +267,7 @@ export function onApplied(agent: ResponseContext, out: Outbox, folded: AppliedEn
   for (const { connection, requested } of waiters) {
     switch (verdict.kind) {
       case 'new':
-        if (answers.app === 'none') respond(agent, out, connection, requestOf(decree), entry, decree.value);
+        if (echoes(agent)) respond(agent, out, connection, requestOf(decree), entry, decree.value);
         else respondFromEntry(agent, out, connection, decree, entry);
         break;
       case 'executed':
@@ -335,6 +335,7 @@ export function onAppResponse(
 export function onAppAttached(agent: ResponseContext, out: Outbox, first: Entry): void {
   const { answers } = agent.clients;
   answers.app = 'attached';
+  if (!agent.config.has_app) answers.is_required = true;
   answers.answered = first;
   for (const [entry, waiters] of [...answers.waiters]) {
     if (entry >= first || !isCommitted(agent, entry)) continue;

@@ -2,7 +2,13 @@ import { isHandingOver, knownLeader } from '../liveness/election.js';
 import { hasCapacity, isSettled, proposeNew } from '../safety/proposer.js';
 import type { Outbox } from '../state/outbox.js';
 import type { AgentState } from '../state/state.js';
-import { areResultsFinal, awaitsProcess, runsActiveVersion } from '../state/versions.js';
+import {
+  areResultsFinal,
+  awaitsProcess,
+  isAppAbsent,
+  isAppAhead,
+  runsActiveVersion,
+} from '../state/versions.js';
 import type { Decree } from '../types/decree.js';
 import { MAX_ENTRIES_IN_FLIGHT } from '../types/limits.js';
 import { systemEntryOf } from '../types/system-entry.js';
@@ -14,7 +20,8 @@ import { systemEntryOf } from '../types/system-entry.js';
  */
 export function isProposingPaused(agent: AgentState): boolean {
   if (agent.proposer.term?.deferred_skip !== undefined) return true;
-  if (awaitsProcess(agent)) return true;
+  if (awaitsProcess(agent) || isAppAbsent(agent) || isAppAhead(agent)) return true;
+  if (agent.clients.answers.is_doubted === true) return true;
   return !runsActiveVersion(agent) || !areResultsFinal(agent) || isHandingOver(agent);
 }
 

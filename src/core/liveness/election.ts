@@ -175,8 +175,8 @@ export function hasReadyApp({
   clients,
   learner,
 }: Pick<AgentState, 'config' | 'clients' | 'learner'>): boolean {
-  const { app, answered, busy } = clients.answers;
-  if (!runsActiveVersion({ learner, clients })) return false;
+  const { app, answered, busy, is_doubted } = clients.answers;
+  if (!runsActiveVersion({ learner, clients }) || is_doubted === true) return false;
   if (config.app_follows !== true || app === 'none') return true;
   return app === 'attached' && !busy && learner.committed - answered < READY_ENTRIES;
 }

@@ -21,7 +21,7 @@ export function snapshotOf(
   configuration: Configuration,
   answers: Snapshot['answers'],
 ): Snapshot {
-  const { committed: entry, membership, active_version, skips, time, log_hashes = [] } = learner;
+  const { committed: entry, membership, active_version, skips, time, log_hashes } = learner;
   assertInvariant(!learner.is_membership_ahead, 'a snapshot contains the membership as of its entry', {
     entry,
   });
@@ -64,7 +64,7 @@ export function install(agent: Pick<AgentState, 'learner' | 'acceptor'>, snapsho
   if (format >= DIRECTORY_FORMAT && format > learner.configuration.format) {
     learner.configuration = { ...learner.configuration, format };
   }
-  // A member that runs an older release omits the version from its snapshots.
+  // The snapshots of early releases omit the version.
   learner.active_version = snapshot.active_version ?? learner.active_version;
   learner.skips = snapshot.skips ?? learner.skips;
   learner.log_hashes = copyWindows(snapshot.log_hashes ?? []);

@@ -129,7 +129,7 @@ function applyEntry(learner: LearnerState, entry: Entry, decree: Decree): Applie
     applyConfiguration(learner, entry, decree);
     applyTime(learner, decree);
   }
-  if (learner.log_hashes !== undefined) applyToHashes(learner.log_hashes, entry, decree);
+  applyToHashes(learner.log_hashes, entry, decree);
   return verdict;
 }
 
@@ -182,10 +182,9 @@ function applyConfiguration(learner: LearnerState, entry: Entry, decree: Decree)
  * may be skipped.
  */
 function isNext(learner: LearnerState, no: number): boolean {
-  const { configured, membership, is_membership_ahead, is_rebuilt } = learner;
+  const { configured, membership, is_rebuilt } = learner;
   if (is_rebuilt === true) return no > configured && no <= membership.no + 1;
-  // The second case is for recordings of earlier releases, whose states lack `is_rebuilt`.
-  return no === configured + 1 || (no === membership.no + 1 && !is_membership_ahead);
+  return no === configured + 1;
 }
 
 /**

@@ -44,7 +44,6 @@ import {
   type Prepare,
   type Promise,
   type RoundValue,
-  unusedIds,
 } from '../types/message.js';
 import type { Outbox } from '../state/outbox.js';
 import { hasVoteOf, NO_VOTES, othersSuffice, outcome, withVoteOf, type Outcome } from '../types/quorum.js';
@@ -198,7 +197,7 @@ export function beginTerm(agent: ProposerContext): LeaderState {
     next: entryOf(length),
     in_flight: new EntryMap(),
     large_length: 0,
-    issued: unusedIds(agent.config.cluster),
+    issued: agent.config.skipped_ids ?? 0,
     configures: 0,
     gained: 0,
   };

@@ -45,8 +45,8 @@ export interface LearnerState {
   skips: readonly Skip[];
   /** The logged time; undefined until the first time entry. */
   time: LoggedTime | undefined;
-  /** Identifies the log to the continuous backup. Absent in recordings of releases up to 0.5.0. */
-  log_hashes?: HashWindow[];
+  /** Identifies the log to the continuous backup. */
+  log_hashes: HashWindow[];
   /** The number of the last valid configuration entry that was applied. */
   configured: number;
   /** The current membership. */

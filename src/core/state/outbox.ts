@@ -14,7 +14,7 @@ import { MessageType, type Accepted, type AcceptRequest, type PeerMessage } from
 import type { NoteCode } from '../types/note-codes.js';
 import type { JournalRecord } from '../types/record.js';
 import { exceedsCharacters, fitsDatagram } from '../types/value.js';
-import { isOlder } from './releases.js';
+import { isOlder } from './basic-members.js';
 import type { AgentState } from './state.js';
 
 type Details = Readonly<Record<string, string | number | boolean>>;
@@ -118,7 +118,7 @@ export class Outbox {
 
   /**
    * All members supported omitted values when the configuration was logged, but the leader may have been
-   * downgraded since.
+   * replaced by a basic member since.
    */
   #leavesOut(to: AgentIndex): boolean {
     return this.agent.learner.configuration !== undefined && !isOlder(this.agent, to);

@@ -20,14 +20,18 @@ export interface ResponsesState {
   busy: boolean;
   /** See the event `app-confirmed`; absent before the first one. */
   is_confirmed?: boolean;
+  /** See the event `app-doubted`; absent before the first one. */
+  is_doubted?: boolean;
   /** Limits the requests that await the application; absent until the driver has set it. */
   window?: AppWindow;
   /** The last invalid response of the attached application. It only explains errors to clients. */
   invalid?: InvalidResponse | undefined;
   /** Version of the local application; undefined if it has no version or there is no application. */
   version: string | undefined;
+  /** Set once an application has attached to this node, or the event `app-required` has reported one. */
+  is_required?: boolean;
   /**
-   * `none`: each value is its own response. `attached`: the application responds. `expected`: it is starting
+   * `none`: there is no application, see `isAppAbsent`. `attached`: the application responds. `expected`: it is starting
    * or restarting.
    */
   app: 'none' | 'attached' | 'expected';

@@ -21,9 +21,16 @@ export interface AgentConfig {
   readonly cluster?: string | undefined;
   /** The cluster name reported to clients, if any. */
   readonly shown?: string;
+  /**
+   * The session ids that each term skips, below half of `CLIENT_IDS_PER_ROUND`. It is random, so that a client
+   * of an earlier cluster at the same addresses is unlikely to have the id of a new session.
+   */
+  readonly skipped_ids?: number;
   /** Whether this node runs an application (`--app`) that produces the responses. */
   readonly has_app: boolean;
-  /** Whether that is the user's application, for which the log can have version changes and skips. */
+  /** Whether each value is its own response while no application is attached, even if there has been one. */
+  readonly echoes?: boolean;
+  /** Whether `has_app` refers to the user's application, for which the log can have version changes and skips. */
   readonly has_versions?: boolean;
   /**
    * Whether the application also runs on followers. Elections then prefer an agent whose application is
@@ -72,7 +79,7 @@ export const DEFAULT_TIMES = {
 
 /**
  * The complete state of an agent. It is plain data, so it can be copied, compared and displayed. Recordings
- * serialize it by property name: renaming a property breaks the recordings of earlier releases.
+ * serialize it by property name, so raise `RECORDING_FORMAT` in a release that renames one.
  */
 export interface AgentState {
   readonly config: AgentConfig;

@@ -10,16 +10,45 @@ export function runsActiveVersion({ learner, clients }: Pick<AgentState, 'learne
   return isActiveVersion(learner.active_version, clients.answers.version);
 }
 
+type AppContext = Pick<AgentState, 'config' | 'learner' | 'clients'>;
+
+/**
+ * Whether the cluster has an application, but this node neither starts one nor has one attached. Requests then
+ * wait, because a client would take any other response for that of the application.
+ */
+export function isAppAbsent({ config, learner, clients: { answers } }: AppContext): boolean {
+  if (answers.app !== 'none' || config.echoes === true) return false;
+  return (
+    answers.is_required === true || answers.version !== undefined || learner.active_version !== undefined
+  );
+}
+
+/**
+ * Whether the application claims to have executed entries that the log does not have yet. On a leader, its state is
+ * then that of another log, and it would never receive the next requests. A follower may only lack those entries, but
+ * cannot tell until it has caught up.
+ */
+export function isAppAhead({
+  acceptor,
+  learner,
+  proposer: { term },
+  clients: { answers },
+}: Pick<AgentState, 'acceptor' | 'learner' | 'proposer' | 'clients'>): boolean {
+  const end = term?.next ?? Math.max(acceptor.length, learner.committed);
+  return answers.app === 'attached' && answers.answered > end;
+}
+
+/** Whether each value is its own response, as in a cluster that has never had an application. */
+export function echoes(agent: AppContext): boolean {
+  return agent.clients.answers.app === 'none' && !isAppAbsent(agent);
+}
+
 /**
  * Whether the node has yet to start a process of the active version. If the files are replaced meanwhile, none will
  * ever execute a request that is logged now. The new version could decide it only if every voter reports that it
  * has sent no response, so one absent voter would stop the service.
  */
-export function awaitsProcess({
-  config,
-  learner,
-  clients,
-}: Pick<AgentState, 'config' | 'learner' | 'clients'>): boolean {
+export function awaitsProcess({ config, learner, clients }: AppContext): boolean {
   if (config.has_versions !== true || learner.active_version === undefined) return false;
   return clients.answers.is_confirmed !== true;
 }

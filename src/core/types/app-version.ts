@@ -64,18 +64,6 @@ export function isReplicaVersion({ version }: Pick<VersionChange, 'version'>): b
   return version.startsWith('kept-');
 }
 
-const CHANGED_SUFFIX = /\+changed\.(\d+)$/;
-
-/** Returns a version's name without the suffix that `changedVersion` adds. */
-export function baseVersion(version: string): string {
-  return version.replace(CHANGED_SUFFIX, '');
-}
-
-/** Names a program that has the same name as `version` but different responses. */
-export function changedVersion(version: string): string {
-  return `${baseVersion(version)}+changed.${Number(CHANGED_SUFFIX.exec(version)?.[1] ?? 0) + 1}`;
-}
-
 /** An entry that is skipped because it crashes the application (spec.md, "Skipping an entry"). */
 export interface Skip {
   readonly entry: Entry;

@@ -126,6 +126,13 @@ export type Event =
    * process. A crash changes nothing.
    */
   | { readonly type: 'app-confirmed'; readonly is_confirmed: boolean }
+  /**
+   * Whether the application's state may differ from the one that clients saw (spec.md, "Audits"). With `from`, its
+   * response to that entry was wrong.
+   */
+  | { readonly type: 'app-doubted'; readonly is_doubted: boolean; readonly from?: Entry }
+  /** An earlier incarnation or another member has had an application. */
+  | { readonly type: 'app-required' }
   /** The application has started or finished loading or saving its state. It may not respond while busy. */
   | { readonly type: 'app-busy'; readonly busy: boolean }
   /** The application can execute this many requests in time. Until the first such event, there is no limit. */
@@ -151,8 +158,7 @@ export type Event =
   /** A peer has a longer log, up to `committed`, and this agent would not learn that through the protocol. */
   | { readonly type: 'outdated'; readonly peer: AgentIndex; readonly committed?: Entry }
   /**
-   * These members appear to run a release without snapshots and large values, because they were downgraded or
-   * are not upgraded yet.
+   * These members appear to lack snapshots and large values (spec.md, "Basic members").
    */
   | { readonly type: 'older'; readonly members: readonly AgentIndex[] }
   /**

@@ -107,6 +107,16 @@ const CLOSE = {
   has_process: FLAG,
 };
 
+/** The versions that were compared with the active one (spec.md, "Rollout states"), separated by spaces. */
+const DIFFERENCES = {
+  /** The entry that activated the active version. */
+  at: counter(),
+  /** A response of these has differed. */
+  differing: TEXT,
+  /** The operator has accepted the differences of these. */
+  accepted: TEXT,
+} as const;
+
 /** The rollout state of a node whose version is not the active one (spec.md, "Rollout states"). */
 const ROLLOUT = {
   /** `comparing`, `able`, `taking-over` or `blocked`. */
@@ -123,7 +133,7 @@ const BACKUP = {
   key: TEXT,
   /** The retention period in seconds; 0 for forever. */
   retain_s: counter(),
-  /** The sender runs with `--backup-sync`. */
+  /** The sender waits for the backup while it is the only voter. */
   sync: FLAG,
   /** The timeline being written, why it was started and when; empty until it is restorable. */
   timeline: TEXT,
@@ -147,8 +157,6 @@ const KEEPS = {
   runs: counter(),
   /** The member's proxy ports, separated by commas. */
   fronts: TEXT,
-  /** Identifies the initial database on the member; empty if there is none. */
-  file: TEXT,
   /** The program cannot run on the member now: it has failed repeatedly, or the node is about to stop. */
   is_failing: FLAG,
   /**
@@ -156,14 +164,7 @@ const KEEPS = {
    * response.
    */
   problem: optional(TEXT),
-  /** A digest of the name of each database, separated by commas. */
-  names: optional(TEXT),
-  /** On a primary of a release up to 0.4.0: the file mode of each database in octal, separated by commas. */
-  modes: optional(TEXT),
-  /**
-   * Until the log has a directory: `missing`, `empty`, `files`, `adopt` or `copying`, if `--keep` can name
-   * one.
-   */
+  /** Until the log has a directory: `empty`, `files` or `adopt`. */
   directory: optional(TEXT),
   /** The member accepts proxy tunnels on its node port. */
   tunnel: optional(FLAG),
@@ -188,6 +189,8 @@ const KEEPS = {
   crashed: optional(counter()),
   /** The member that it has appointed for the epoch after `crashed`. */
   successor: optional(counter()),
+  /** A file with the program's data that only the member has, so that no other may be promoted. */
+  unreplicated: optional(TEXT),
 };
 
 /** The sender's access to the tiebreaker (spec.md, "Tiebreaker"). */
@@ -198,6 +201,71 @@ const TIEBREAKER = {
   problem: TEXT,
   /** One more than the last generation in which the sender has tried to claim; 0 for none. */
   claimed: counter(),
+};
+
+/** The audit that a leader has announced, and its verdict (spec.md, "Audits"). */
+const ANNOUNCED_AUDIT = {
+  /** A random name. */
+  id: TEXT,
+  /** The members save their states before this entry. */
+  entry: ENTRY,
+  /** A member needs a snapshot, so the others may retain their drafts early. */
+  is_snapshot: FLAG,
+  /** Whether the following fields are set. */
+  is_decided: FLAG,
+  /** The fingerprint with which the members compare their own; empty if there is none. */
+  reference: TEXT,
+  /** At least two members share it, and fewer share any other. */
+  is_verified: FLAG,
+  /** The fingerprint of a member differs from it. */
+  has_difference: FLAG,
+};
+
+/** A member's part in an audit. */
+const AUDIT_PART = {
+  id: TEXT,
+  /** The member is still saving, or computing the fingerprint. */
+  is_pending: FLAG,
+  /** Empty if the member has none for this audit. */
+  fingerprint: TEXT,
+  /** The time that its part took. */
+  cost_ms: counter(),
+  /** Its `save` delays requests for too long. */
+  is_slow: FLAG,
+};
+
+/** Why a member's application must not serve clients. */
+const DOUBT = {
+  /** `rebuilding`, `reproduced`, `unexplained` or `adopted`. */
+  stage: TEXT,
+  /** The entries below this one have led to the difference. */
+  end: ENTRY,
+  /** The response to the last of them differs, and not a fingerprint. */
+  is_response: FLAG,
+  /** The member's fingerprint or response digest, and the fingerprint from which it differs. */
+  result: TEXT,
+  reference: TEXT,
+  /** The difference counts against the leader. */
+  may_challenge: FLAG,
+  /** The member has led with a state that it has since set aside. */
+  concedes: FLAG,
+  /** The member would adopt the leader's state. */
+  needs_state: FLAG,
+};
+
+/** A member's status for audits. */
+const AUDIT = {
+  /** The member could save a state now without delaying clients. */
+  is_able: FLAG,
+  /** Its application's process has executed entries, and then taken part in an audit without differing. */
+  is_proven: FLAG,
+  /** `audit` or `snapshot` if the member requests an audit. */
+  wants: TEXT,
+  announced: optional({ kind: 'object', required: true, fields: ANNOUNCED_AUDIT }),
+  part: optional({ kind: 'object', required: true, fields: AUDIT_PART }),
+  doubt: optional({ kind: 'object', required: true, fields: DOUBT }),
+  /** On a leader: the entry of the snapshot that members in doubt may adopt; 0 for none. */
+  offer: ENTRY,
 };
 
 /**
@@ -279,26 +347,34 @@ const GREETING = {
   /** The sender's faulty links to voters (spec.md, "Link checks"); absent if there are none. */
   links: optional(TEXT),
   /**
-   * How fast the sender completes durable writes (spec.md, "Slow machines"). Absent in releases up to 0.5.0.
+   * How fast the sender completes durable writes (spec.md, "Slow machines").
    */
   pace: optional(TEXT),
   /** Absent if the sender was started without a tiebreaker. */
   tiebreaker: optional({ kind: 'object', required: true, fields: TIEBREAKER }),
-  /** The code of the reason in `unfit`. Absent in releases up to 0.4.0. */
+  /** The code of the reason in `unfit`. */
   unfit_code: optional(TEXT),
   /**
    * The time that a flush of the sender's journal may take now (spec.md, "Slow machines"); absent if it is
    * short.
    */
   flush_ms: optional(counter()),
-  /** Absent if the sender takes no part in closing a version, as in releases up to 0.8.0. */
+  /** Absent if the sender takes no part in closing a version. */
   close: optional({ kind: 'object', required: true, fields: CLOSE }),
-  /** The sender accepts short greetings (spec.md, "Short greetings"). Absent in releases up to 0.7.0. */
+  /** The sender accepts short greetings (spec.md, "Short greetings"). */
   accepts_repeat: optional(FLAG),
-  /** The sender's part in the latest trial (spec.md, "Slow machines"). Absent in releases up to 0.8.0. */
+  /** The sender's part in the latest trial (spec.md, "Slow machines"). */
   trial: optional(TEXT),
+  /** Absent unless a version has differed from the active one, or was accepted. */
+  differences: optional({ kind: 'object', required: true, fields: DIFFERENCES }),
+  /** The cluster has had an application, although the log names no version of it. */
+  needs_app: optional(FLAG),
+  /** An application has connected to the sender on its own. */
+  has_external_app: optional(FLAG),
   /** A request has been waiting on the sender for a second or more, and not for the program. */
   is_delayed: optional(FLAG),
+  /** Absent if the sender takes no part in audits. */
+  audit: optional({ kind: 'object', required: true, fields: AUDIT }),
 };
 
 /**
@@ -575,6 +651,8 @@ export const MESSAGES = {
     later: optional({ kind: 'list', fields: LATER }),
     call: optional({ kind: 'list', fields: CALL }),
     commit: COMMIT,
+    /** Extension: in the response to a `save`, the application's own hash of the saved state. */
+    digest: optional(TEXT),
   },
   /** Any program → node: shut down. Intended for test scripts. */
   Done: { token: TOKEN },
@@ -595,6 +673,10 @@ type Described<Name extends keyof typeof MessageType> = {
 export type RoundValue = Holding<typeof ROUND_VALUE>;
 export type Call = Holding<typeof CALL>;
 export type Greeting = Holding<typeof GREETING>;
+export type AuditReport = Holding<typeof AUDIT>;
+export type AnnouncedAudit = Holding<typeof ANNOUNCED_AUDIT>;
+export type AuditPart = Holding<typeof AUDIT_PART>;
+export type Doubt = Holding<typeof DOUBT>;
 
 export type Empty = Described<'Empty'>;
 export type Prepare = Described<'Prepare'>;
@@ -643,15 +725,3 @@ export function roundOfClientId(id: ClientId): Round {
 
 /** Session ids that one round can issue: k runs from 1 to one less than this. */
 export const CLIENT_IDS_PER_ROUND = 2 ** 16;
-
-const DIGITS_OF_FIRST_ID = 4;
-
-/**
- * Returns how many session ids are skipped at the start of each round. A rebuilt cluster derives the count
- * from its name, so that two clusters rebuilt from the same log issue different ids even if they reach the
- * same round.
- */
-export function unusedIds(cluster: string | undefined): number {
-  const drawn = cluster === undefined ? 0 : Number.parseInt(cluster.slice(0, DIGITS_OF_FIRST_ID), 16);
-  return drawn % (CLIENT_IDS_PER_ROUND / 2);
-}

@@ -11,7 +11,7 @@ export const NOTE_CODES = {
   'implausible-round': 'Ignored a message with an implausibly high round.',
   leading: 'This node became the leader.',
   'leads-on': 'A leadership transfer failed, and this node remains the leader.',
-  'left-behind': 'A member on an older release needs entries that were compacted.',
+  'left-behind': 'A basic member, which supports no snapshots, needs entries that were compacted.',
   'not-leading': 'Ignored a read index request because this node is not the leader.',
   'outranked-prepare': "Ignored a Prepare below this candidate's round.",
   'skipped-entry': 'Ignored an application whose state includes a skipped entry.',

@@ -105,6 +105,17 @@ export function fitsLog(value: Value): boolean {
   return value.length * 6 <= MAX_LARGE_VALUE_COST || costOf(value) <= MAX_LARGE_VALUE_COST;
 }
 
+/**
+ * Whether a value has half of a surrogate pair, which UTF-8 cannot encode. JSON needs a `\u` escape for that, and
+ * received text with one never stays raw.
+ */
+export function hasLoneSurrogate(value: Value): boolean {
+  return typeof value === 'string' && /\p{Surrogate}/u.test(value);
+}
+
+export const LONE_SURROGATE_TEXT =
+  'the value contains a lone surrogate, such as half of an emoji; send well-formed Unicode';
+
 /** Ranges up to this length are copied in a loop, which is faster than a native call. */
 const SHORT = 48;
 

@@ -38,7 +38,6 @@ import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promi
 import { hasCode, isDiskError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { assertInvariant } from '../../core/state/invariants.js';
-import { ATTACHMENTS_FORMAT } from '../../core/types/configuration.js';
 import { IGNORED_IS_LOST, KeepError } from '../common/errors.js';
 import { runSlice, type Work } from '../common/work.js';
 import { encodeAttached } from '../store/attached-chunks.js';
@@ -57,18 +56,15 @@ import {
   unreadableFile,
 } from '../fs/paths.js';
 import type { LocalFile, Tree } from '../fs/tree.js';
-import { fenceRecords } from '../legacy/fence.js';
 import { findChanged, CaptureAttempt, type Reading, type AttemptContext } from './attempt.js';
 import { Auditor } from './auditor.js';
 import { estimateUnreadBytes } from './backlog.js';
-import type { CaptureFilter } from './capture-filter.js';
 import { ContentProofs } from './content-proofs.js';
 import { Costs } from './costs.js';
 import { CutCheck } from './cut-check.js';
 import { metadataRecords, withDeltas } from './cut-records.js';
 import { DirectoryAccess } from './directory-access.js';
 import { FileReader } from './file-reader.js';
-import { InodeAllocator } from './inode-allocator.js';
 import { LargeFiles, PauseAdvised } from './large-files.js';
 import { JournalDatabases } from './journals/journal-databases.js';
 import type { PathAlias } from '../fs/aliases.js';
@@ -77,7 +73,7 @@ import { OpenFiles, PauseNeeded } from './open-files.js';
 import { OwnerRecorder } from './owner-recorder.js';
 import { Patches } from './patches.js';
 import { hasBlockedThread, readMappings, stopStamp } from './program-files.js';
-import { attributesOf, Scanner, type ScannerOptions } from './scanner.js';
+import { attributesOf, Scanner } from './scanner.js';
 import { Verifier } from './verifier.js';
 import { WalDatabases } from './journals/wal-databases.js';
 import { TICK_MS } from '../fs/directory-marker.js';
@@ -93,8 +89,6 @@ export interface CutRequest {
   readonly is_final?: boolean;
   /** The process that has created the program's own PID and mount namespaces, if it has any. */
   readonly namespace_pid?: number | undefined;
-  /** The format of the log, which determines the records that all replicas can read. */
-  readonly format?: number;
   /** Enables attachments in format 5. See `TransferWindow`. */
   readonly window_bytes?: number | undefined;
 }
@@ -118,18 +112,11 @@ export interface Cut {
 export interface CaptureOptions {
   readonly tree: Tree;
   readonly store: Store;
-  /** The byte paths of the databases that the store has from `--keep FILE`, in order. */
-  readonly databases: readonly string[];
-  /** Present with `--keep FILE`. */
-  readonly filter?: CaptureFilter | undefined;
   /** The byte path of the directory as the user named it. */
   readonly configured_path: string;
   readonly aliases?: readonly PathAlias[] | undefined;
   readonly abilities: Abilities;
-  /** Absent with `--keep FILE`. */
-  readonly owners?: Owners | undefined;
-  /** Whether the tree is empty although the store is not, so that the local files replace the store's. */
-  readonly is_replacing: boolean;
+  readonly owners: Owners;
   /** Lists the processes that may belong to the program now. */
   readonly processes: () => readonly number[];
   readonly log: Log;
@@ -203,13 +190,10 @@ export class Capture {
   readonly #location: Location;
   readonly #access: DirectoryAccess;
   readonly #context: AttemptContext;
-  readonly #inodes: InodeAllocator;
   readonly #proofs: ContentProofs;
   readonly #auditor: Auditor;
   readonly costs: Costs;
   readonly owners: OwnerRecorder;
-  /** See `CaptureOptions`. Cleared by the first commit. */
-  is_replacing: boolean;
   #running: RunningAttempt | undefined;
   #cut: Progress | undefined;
   /** `paused` of the last request. */
@@ -239,11 +223,10 @@ export class Capture {
   next_rules: IgnoreRules | undefined;
 
   constructor(options: CaptureOptions) {
-    const { tree, store, abilities, processes, filter, log } = options;
-    const databases = new WalDatabases(tree, abilities, (file) => filter?.isPinned(file) === true);
-    // A pinned database retains its WAL, so its `WalTracker` suffices. Without reliable timestamps, nothing
-    // would reveal a write through a short mapping (J9).
-    const tracks_journals = filter === undefined && abilities.timestamps !== 'unreliable';
+    const { tree, store, abilities, processes, log } = options;
+    const databases = new WalDatabases(tree, abilities);
+    // Without reliable timestamps, nothing would reveal a write through a short mapping (J9).
+    const tracks_journals = abilities.timestamps !== 'unreliable';
     const journals = new JournalDatabases(
       tree,
       log,
@@ -254,25 +237,23 @@ export class Capture {
     this.#tree = tree;
     this.#check = new CutCheck(store);
     this.owners = new OwnerRecorder(store, options.owners);
-    this.#inodes = new InodeAllocator(tree, store, options.databases);
-    this.is_replacing = options.is_replacing;
     this.#open = new OpenFiles(tree, abilities, databases, journals);
-    this.#location = filter?.newLocation() ?? new Location(tree, options.configured_path);
+    this.#location = new Location(tree, options.configured_path);
     this.#location.aliases = options.aliases ?? [];
     this.#access = new DirectoryAccess(tree);
     this.costs = new Costs(log, processes);
     this.#open.onManyOpened = (files, ms) => this.costs.noteOpened(files, ms);
     this.costs.noteAbilities(tree.path, abilities);
-    const scanning: ScannerOptions = {
+    let next_id = store.table.next_id;
+    this.#scanner = new Scanner({
       tree,
-      newId: (link, path, type) => this.#inodes.idFor(link, path, type, this.is_replacing),
+      newId: () => next_id++,
       onNewFile: (stats) => {
         this.#has_imports ||= Number(birthTimeOf(stats)) / 1e6 < this.#complete_ms - TICK_MS;
       },
       onKnownFile: (file, stats) => this.#noteOwner(file, stats),
       onOutsideLink: (path, target) => this.#noteOutsideLink(path, target),
-    };
-    this.#scanner = filter?.newScanner(scanning) ?? new Scanner(scanning);
+    });
     this.#context = {
       tree,
       abilities,
@@ -338,16 +319,9 @@ export class Capture {
     return estimateUnreadBytes(this.#tree) >= limit;
   }
 
-  /** Throws like `Location.verify`. */
-  verifyLocation(namespace_pid: number | undefined): void {
-    this.#location.namespace_pid = namespace_pid;
-    accessing(this.#tree.path, () => this.#location.verify());
-  }
-
   /** Whether it is certain that nothing has changed since the last complete cut. May throw like `cut`. */
   isLatest(): boolean {
     this.#location.verify();
-    this.#options.filter?.verifyWals();
     return this.#cut === undefined && findChanged(this.#context) === undefined;
   }
 
@@ -355,11 +329,10 @@ export class Capture {
   async cut(request: CutRequest): Promise<Cut> {
     const requested_ms = Date.now();
     const requested_uptime_ms = performance.now();
-    this.#window_bytes = (request.format ?? 0) >= ATTACHMENTS_FORMAT ? request.window_bytes : undefined;
+    this.#window_bytes = request.window_bytes;
     if (this.#cut === undefined) {
       this.#has_imports = false;
       this.has_only_copies = false;
-      this.#options.filter?.beginCut();
     }
     const cut = await this.#serve(request).catch((error: unknown) => {
       // A name that the cut has not examined may be an import too.
@@ -393,14 +366,15 @@ export class Capture {
     this.#is_applied = true;
     if (this.#cut === undefined) {
       this.#checkShortcuts(request);
-      this.owners.beginCut(request.format ?? 0, this.is_replacing);
+      this.owners.beginCut();
       if (this.owners.is_recording_all) this.#tree.markSubtree(this.#tree.root);
     }
     this.#applyNextRules();
     if (request.paused === undefined) this.#access.revoke(this.#scanner.attributes);
     let verdict: Verdict;
     try {
-      this.verifyLocation(request.namespace_pid);
+      this.#location.namespace_pid = request.namespace_pid;
+      accessing(this.#tree.path, () => this.#location.verify());
       verdict = await this.#read(request);
     } catch (error) {
       verdict = this.#recover(error);
@@ -449,7 +423,7 @@ export class Capture {
         return { ...(await this.#block(verdict.reason)), needs_pause: verdict.needs_pause };
       case 'unchanged':
       case 'valid': {
-        const cut = verdict.type === 'valid' ? this.#commit(request) : this.#commitNothing();
+        const cut = verdict.type === 'valid' ? this.#commit() : this.#commitNothing();
         if (request.is_final === true && cut.chunks.length === 0) this.#proofs.proveAll();
         return cut;
       }
@@ -670,24 +644,21 @@ export class Capture {
   }
 
   #commitNothing(): Cut {
-    this.#options.filter?.endCut(() => false);
     const { names, attributes } = this.#scanner;
     assertInvariant(names.size + attributes.size === 0, 'an empty cut leaves no change behind');
     this.#check.verifyCommit([]);
     return { outcome: 'complete', chunks: [], needs_pause: false };
   }
 
-  #commit({ format = 0 }: CutRequest): Cut {
+  #commit(): Cut {
     const { tree, scanner } = this.#context;
-    this.#options.filter?.endCut((file) => this.#isWritten(file) && !this.#auditor.repairs.has(file));
     this.#access.revokeUnnoticed(scanner.attributes);
     for (const file of scanner.unlinked) {
       if (tree.relativePath(file) === undefined) tree.forget(file, (gone) => this.#forget(gone));
     }
     const has_staged = this.#cut?.has_staged === true;
     const needs_pause = has_staged || this.#patches.bytes >= this.#backlog_bytes;
-    if (this.is_replacing) this.#dropOtherNames();
-    const records = this.#takeRecords(format, has_staged);
+    const records = this.#takeRecords(has_staged);
     this.#check.verifyCommit(records);
     this.#endCut();
     const chunks = this.#encode(records);
@@ -699,16 +670,13 @@ export class Capture {
   }
 
   /** Returns the records that commit the cut. This consumes the differences. */
-  #takeRecords(format: number, has_staged: boolean): ChangeRecord[] {
-    const { tree, store, filter } = this.#options;
+  #takeRecords(has_staged: boolean): ChangeRecord[] {
+    const { tree, store } = this.#options;
     const changes = [...metadataRecords(this.#context, store, this.owners)];
     const writes = this.#takeData();
     // A delta is built from the store's bytes, which do not show staged overwrites until the commit.
-    const has_deltas = format >= ATTACHMENTS_FORMAT && !has_staged;
+    const has_deltas = !has_staged;
     const records = changes.concat(has_deltas ? withDeltas(this.#context, store, writes) : writes);
-    if (filter?.needs_fence === true && !store.has_root) {
-      records.push(...fenceRecords(() => this.#inodes.allocate()));
-    }
     // Staged bytes must be resolved by a commit, even if the directory is unchanged after all.
     if (this.#has_new_settings || (has_staged && records.length === 0)) {
       records.push({ kind: 'settings', ignore: tree.ignore.patterns });
@@ -731,23 +699,6 @@ export class Capture {
     this.#auditor.repairs.clear();
     this.#cut = undefined;
     this.staged_bytes = 0;
-  }
-
-  /** Whether this cut changes the contents of a file. */
-  #isWritten(file: LocalFile): boolean {
-    const stored = this.#options.store.table.get(file.id)?.size;
-    const size = this.#scanner.attributes.get(file)?.size ?? stored;
-    return this.#patches.hasPending(file.id) || size !== stored;
-  }
-
-  /** Adds the store's names to the changed ones, so that those without a local file are removed. */
-  #dropOtherNames(): void {
-    const { names } = this.#scanner;
-    for (const file of this.#tree.files) {
-      const stored = this.#options.store.table.get(file.id)?.entries;
-      if (stored !== undefined) names.set(file, new Set([...stored.keys(), ...(names.get(file) ?? [])]));
-    }
-    this.is_replacing = false;
   }
 
   #forget(file: LocalFile): void {
@@ -795,7 +746,6 @@ export class Capture {
     this.#context.journals.close();
     this.#access.revoke(this.#scanner.attributes);
     this.#location.close();
-    this.#options.filter?.close();
   }
 }
 

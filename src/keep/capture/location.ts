@@ -36,7 +36,7 @@ export class Location {
    * gone.
    */
   verify(): void {
-    const path = this.findReplaced();
+    const path = this.#findReplaced();
     if (path !== undefined) {
       throw new KeepError('replaced', `cannot replicate ${shown(path)}: it was moved, deleted or replaced`);
     }
@@ -67,7 +67,7 @@ export class Location {
     this.#program_mounts ??= hasOwnMounts(pid) ? new MountTable(pid) : undefined;
     this.#program_mounts?.verify((mounts) => {
       this.#checkMounts(mounts);
-      const above = mounts.filter((mount) => this.paths.some((path) => isWithin(path, mount)));
+      const above = mounts.filter((mount) => [...this.#paths].some((path) => isWithin(path, mount)));
       const hiding = above.find((mount) => !isSameEntry(mount, `/proc/${pid}/root${mount}`));
       // This throws if a path seems to be hidden only because the process has exited.
       if (hiding !== undefined && hasOwnMounts(pid)) {
@@ -78,7 +78,7 @@ export class Location {
 
   #checkMounts(mounts: readonly string[]): void {
     for (const mount of mounts) {
-      const text = this.whyMounted(mount);
+      const text = this.#whyMounted(mount);
       if (text !== undefined) this.#refuse(text);
     }
   }
@@ -88,13 +88,8 @@ export class Location {
     throw new KeepError('unsupported', text);
   }
 
-  /** The byte paths through which the program reaches the watched files. */
-  protected get paths(): readonly string[] {
-    return [...this.#paths];
-  }
-
   /** Returns a byte path that no longer leads to the watched files. */
-  protected findReplaced(): string | undefined {
+  #findReplaced(): string | undefined {
     const tree = this.#tree;
     for (const path of this.#paths) {
       const stats = unlessGone(() => statSync(raw(path), { bigint: true }));
@@ -104,7 +99,7 @@ export class Location {
   }
 
   /** Describes a mount point that hides replicated files. */
-  protected whyMounted(mount: string): string | undefined {
+  #whyMounted(mount: string): string | undefined {
     if (!this.#isReplicated(mount)) return undefined;
     return `${shown(mount)} is a mount point inside ${shown(this.#tree.path)}. Unmount it, ${OR_IGNORE}`;
   }

@@ -10,7 +10,6 @@
  * replica, and a program that cannot start with them must not pass them on to the nodes that still have the
  * right ones.
  */
-import { OWNERS_FORMAT } from '../../core/types/configuration.js';
 import type { Owners } from '../fs/owners.js';
 import type { LocalFile } from '../fs/tree.js';
 import { ROOT } from '../store/inode-table.js';
@@ -20,30 +19,26 @@ import type { Store } from '../store/store.js';
 
 export class OwnerRecorder {
   readonly #store: Store;
-  /** Undefined with `--keep FILE`, whose databases belong to the owner of their local directory. */
-  readonly #owners: Owners | undefined;
+  readonly #owners: Owners;
   #is_active = false;
   /** Whether the cut in progress records the owners of all files. */
   is_recording_all = false;
   /** Whether the program has accepted connections in this epoch. */
   has_served = false;
 
-  constructor(store: Store, owners: Owners | undefined) {
+  constructor(store: Store, owners: Owners) {
     this.#store = store;
     this.#owners = owners;
   }
 
-  /**
-   * Call before each cut, when the store has applied the last one. With `are_originals`, the files were never
-   * a replica's.
-   */
-  beginCut(format: number, are_originals: boolean): void {
+  /** Call before each cut, when the store has applied the last one. */
+  beginCut(): void {
     this.is_recording_all = false;
-    if (this.#is_active || this.#owners === undefined || format < OWNERS_FORMAT) return;
+    if (this.#is_active) return;
     const top = this.#store.table.get(ROOT)?.owner;
     const is_recorded = this.#owners.is_root ? isKnownOwner(top) : top !== undefined;
     const needs_all = this.#store.has_root && !is_recorded;
-    this.#is_active = !needs_all || this.has_served || are_originals;
+    this.#is_active = !needs_all || this.has_served;
     this.is_recording_all = this.#is_active && needs_all;
   }
 
@@ -51,14 +46,13 @@ export class OwnerRecorder {
   convert(file: LocalFile, { owner: local, mode, ...others }: Attributes): Attributes {
     const owner = this.#ownerOf(file, local);
     if (owner === undefined) return { ...others, mode: mode & PERMISSION_BITS };
-    const is_refused = this.#owners?.refused_bits.has(file.id) === true;
+    const is_refused = this.#owners.refused_bits.has(file.id);
     const stored_mode = is_refused ? (this.#store.table.get(file.id)?.mode ?? 0) : 0;
     return { ...others, mode: mode | (stored_mode & DIRECTORY_BITS & ~PERMISSION_BITS), owner };
   }
 
   #ownerOf(file: LocalFile, local: Owner | undefined): Owner | undefined {
     const owners = this.#owners;
-    if (owners === undefined) return undefined;
     if (this.#is_active && local !== undefined && owners.isApplied(file.id)) return owners.exchange(local);
     for (let next: LocalFile | undefined = file; next !== undefined; next = next.links[0]?.directory) {
       const recorded = this.#store.table.get(next.id)?.owner;

@@ -62,7 +62,7 @@ import type { Link, LocalFile, Tree } from '../fs/tree.js';
 export interface ScannerOptions {
   readonly tree: Tree;
   /** Returns the inode number for a new file, directory or link. */
-  readonly newId: (link: Link, path: string, type: FileType) => number;
+  readonly newId: () => number;
   readonly onNewFile: (stats: BigIntStats) => void;
   readonly onKnownFile: (file: LocalFile, stats: BigIntStats) => void;
   readonly onOutsideLink: (path: string, target: string) => void;
@@ -85,7 +85,7 @@ export class Scanner {
   readonly attributes = new Map<LocalFile, Attributes>();
   readonly unlinked = new Set<LocalFile>();
   /** The directories that need `awaitRenames`, even if the attempt that found this is interrupted. */
-  protected readonly directories_with_lost_names = new WeakSet<LocalFile>();
+  readonly #directories_with_lost_names = new WeakSet<LocalFile>();
 
   constructor(options: ScannerOptions) {
     this.#options = options;
@@ -154,10 +154,10 @@ export class Scanner {
       names.delete(name);
       yield;
     }
-    if (this.directories_with_lost_names.has(directory)) {
+    if (this.#directories_with_lost_names.has(directory)) {
       accessing(tree.pathOf(directory) ?? tree.path, () => awaitRenames(fd));
     }
-    this.directories_with_lost_names.delete(directory);
+    this.#directories_with_lost_names.delete(directory);
     if (names.size === 0) tree.dirty_names.delete(directory);
   }
 
@@ -170,7 +170,7 @@ export class Scanner {
     const type = stats && typeOf(stats);
     if (stats === undefined || type === undefined || (type === 'file' && isSharedMemory(handle))) {
       if (directory.entries?.has(name) === true) this.#markLeftoverIndex(link, handle);
-      this.setName(directory, name, undefined);
+      this.#setName(directory, name, undefined);
       return;
     }
     // The program can reach such a path relative to a directory, but no replica could create it.
@@ -179,7 +179,7 @@ export class Scanner {
       const text = `${shown(path)} is on another file system. Unmount it, ${OR_IGNORE}`;
       throw new KeepError('unsupported', text);
     }
-    if (type === 'file') this.noteFile(link, path, stats, has_event);
+    if (type === 'file') this.#noteFile(link, stats, has_event);
     else this.#noteDirectoryOrSymlink(link, path, handle, stats, type);
   }
 
@@ -197,9 +197,9 @@ export class Scanner {
     if (known === tree.root) {
       throw new KeepError('unsupported', `${shown(path)} is a mount point. Unmount it`);
     }
-    const file = known ?? tree.add(newId(link, path, type), stats);
+    const file = known ?? tree.add(newId(), stats);
     const is_moved = known !== undefined && directory.entries?.get(name) !== file;
-    this.setName(directory, name, file);
+    this.#setName(directory, name, file);
     if (type === 'symlink') this.#readLink(file, path, handle, stats);
     else if (is_moved && tree.ignore.is_anchored) tree.markSubtree(file);
     else if (is_moved) this.#markLongPaths(file, path.length);
@@ -216,11 +216,11 @@ export class Scanner {
     }
   }
 
-  protected noteFile(link: Link, path: string, stats: BigIntStats, has_event: boolean): void {
+  #noteFile(link: Link, stats: BigIntStats, has_event: boolean): void {
     const { tree, newId, onNewFile, onKnownFile } = this.#options;
     const known = tree.byStats(stats);
-    const file = known ?? tree.add(newId(link, path, 'file'), stats);
-    this.setName(link.directory, link.name, file);
+    const file = known ?? tree.add(newId(), stats);
+    this.#setName(link.directory, link.name, file);
     if (known === undefined || has_event || file.stamp !== stampOf(stats)) tree.dirty_files.add(file);
     if (known === undefined) onNewFile(stats);
     else onKnownFile(known, stats);
@@ -251,19 +251,19 @@ export class Scanner {
     }
   }
 
-  protected setName(directory: LocalFile, name: string, file: LocalFile | undefined): void {
+  #setName(directory: LocalFile, name: string, file: LocalFile | undefined): void {
     const { tree } = this.#options;
     if (directory.entries?.get(name) === file) return;
     // A directory has only one name, so it loses the previous one.
     for (const link of file?.type === 'directory' ? file.links : []) {
-      this.setName(link.directory, link.name, undefined);
+      this.#setName(link.directory, link.name, undefined);
       tree.markName(link.directory, link.name);
     }
     const before = tree.setName(directory, name, file);
     this.names.set(directory, (this.names.get(directory) ?? new Set<string>()).add(name));
     if (before === undefined) return;
     this.unlinked.add(before);
-    this.directories_with_lost_names.add(directory);
+    this.#directories_with_lost_names.add(directory);
   }
 }
 
@@ -272,7 +272,7 @@ export class Scanner {
  * Reading a directory takes its lock, so the attempt learns where a file has moved before it counts as
  * deleted.
  */
-export function awaitRenames(fd: number): void {
+function awaitRenames(fd: number): void {
   const entries = unlessGone(() => opendirSync(`/proc/self/fd/${fd}`, { bufferSize: 1 }));
   try {
     entries?.readSync();

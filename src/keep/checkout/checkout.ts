@@ -1,5 +1,5 @@
 /**
- * Keeps a replica's directory (`--keep DIR`) equal to its store, so that the program can start there after a
+ * Keeps a replica's directory equal to its store, so that the program can start there after a
  * failover.
  *
  * The directory can be in any state: empty, a few commits behind, left by a former primary with
@@ -71,13 +71,13 @@ import {
   stampOf,
   typeOf,
 } from '../fs/paths.js';
+import { isSetAsideDatabase } from '../legacy/database-leftovers.js';
 import type { Owners } from '../fs/owners.js';
 import { knownFileOf, type KnownFiles } from '../fs/state-directory.js';
 import { dropSuperJournal, interruptedJournals } from './super-journals.js';
 import type { Link, LocalFile, Tree } from '../fs/tree.js';
 import { isEntryError, Unmovable, UnmovableError } from './unmovable.js';
 import { staleJournals } from '../legacy/stale-journals.js';
-import { isSetAsideDatabase } from '../common/reserved-names.js';
 import { destinationOf, type Contents, type FileFacts, type Provenance } from './destination.js';
 
 export interface CheckoutOptions {

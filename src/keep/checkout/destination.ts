@@ -21,7 +21,7 @@ export type Destination = 'delete' | 'discarded' | 'unreplicated' | 'set-aside';
 export type Contents =
   /** A SQLite database or its WAL, if another process has written to that WAL (foreign-commits.ts). */
   | 'foreign-commit'
-  /** A special file, shared memory that is rebuilt, or a placeholder. */
+  /** A special file, or shared memory that is rebuilt. */
   | 'no-data'
   /** Proven to be contents that the log has or had. */
   | 'replicated'
@@ -36,28 +36,19 @@ export type Provenance =
   /** The checkout cannot tell where it came from. */
   | 'unknown';
 
-/** One name of `--keep DIR`. */
+/** One name of the directory. */
 export interface FileFacts {
   readonly kind: 'file';
   readonly contents: Contents;
   readonly provenance: Provenance;
   /**
-   * Whether `--keep FILE` sets databases aside under such a name. While that flag is given, the path is private
-   * and never replicated, so the marker proves nothing about it once the flag is removed.
+   * Whether `--keep FILE` has set databases aside under such a name. With that flag, the path was private and
+   * never replicated, so the marker proves nothing about it.
    */
   readonly has_reserved_name: boolean;
   /** Whether it changed, or a directory above it was moved in, after the last replicated cut. */
   readonly is_after_last_cut: boolean;
   /** Whether the store has a regular file at its path; for a journal, at the path of its database. */
-  readonly is_in_store: boolean;
-}
-
-/** A database of `--keep FILE`, together with its journals. */
-export interface DatabaseFacts {
-  readonly kind: 'database';
-  readonly contents: Exclude<Contents, 'foreign-commit'>;
-  readonly provenance: Extract<Provenance, 'watched' | 'unwatched'>;
-  /** Whether the store's main file has any bytes. A user may have moved a database over an empty one. */
   readonly is_in_store: boolean;
 }
 
@@ -67,7 +58,7 @@ export interface RetiredFacts {
   readonly contents: Exclude<Contents, 'foreign-commit'>;
 }
 
-export type Facts = FileFacts | DatabaseFacts | RetiredFacts;
+export type Facts = FileFacts | RetiredFacts;
 
 const DESTINATIONS = {
   'foreign-commit': 'set-aside',
@@ -81,7 +72,6 @@ const DESTINATIONS = {
   settled: 'discarded',
   superseded: 'discarded',
   'new-file': 'unreplicated',
-  'new-database': 'set-aside',
 } as const satisfies Record<string, Destination>;
 
 export type Reason = keyof typeof DESTINATIONS;
@@ -106,13 +96,12 @@ function reasonOf(facts: Facts): Reason {
   if (facts.provenance === 'unknown') return 'unknown-origin';
   if (facts.provenance === 'unwatched') return 'unwatched';
   if (facts.provenance === 'ignored') return 'ignored';
-  if (facts.kind === 'file' && facts.has_reserved_name) return 'reserved-name';
+  if (facts.has_reserved_name) return 'reserved-name';
 
   // The program or the checkout wrote it, so the log has all of its acknowledged writes.
-  if (facts.kind === 'file' && !facts.is_after_last_cut) return 'settled';
+  if (!facts.is_after_last_cut) return 'settled';
   if (facts.is_in_store) return 'superseded';
 
   // The log may never have had it, and a user may have moved it in just before or after a crash.
-  if (facts.kind === 'file') return 'new-file';
-  return 'new-database';
+  return 'new-file';
 }

@@ -47,11 +47,11 @@ export const MAX_SET_ASIDE_DIRECTORIES = 10;
  * with it at the next open. A proven WAL is therefore never moved with it. But any other may be needed, and
  * neither file shows whether they belong together, so they are retained as they were.
  */
-export const OPEN_A_COPY =
+const OPEN_A_COPY =
   'Open only a copy of a SQLite database, because SQLite applies the -wal or -journal file beside it. ' +
   'Omit that file from the copy if you have replaced the database yourself';
 
-/** See `Displaced.countSetAside`. */
+/** See `Displaced.#countSetAside`. */
 const MAX_REPEATED_SET_ASIDES = 10;
 
 /** Leaves room for a suffix within the limit on names. */
@@ -122,7 +122,7 @@ export class Displaced {
    * keeps writing on a replica would fill the disk with copies, so after several this throws, and the
    * checkout waits. A promotion is never refused.
    */
-  countSetAside(origin: string, present: number): void {
+  #countSetAside(origin: string, present: number): void {
     this.#set_aside_count = Math.min(this.#set_aside_count, present);
     if (this.#set_aside_count >= MAX_REPEATED_SET_ASIDES && !this.is_promoting) {
       const text =
@@ -222,7 +222,7 @@ export class Displaced {
 
   #newSetAside(origin: string): string {
     const present = setAsideDirectories(this.#state_path);
-    this.countSetAside(origin, present.length);
+    this.#countSetAside(origin, present.length);
     const last = join(this.#state_path, setAsideName(MAX_SET_ASIDE_DIRECTORIES));
     const parent = present.length < MAX_SET_ASIDE_DIRECTORIES ? this.#state_path : last;
     for (let i = 1; ; i++) {

@@ -11,7 +11,7 @@ import type { Work } from '../common/work.js';
 import { tryLink } from '../store/copy.js';
 import { ROOT } from '../store/inode-table.js';
 import type { Store } from '../store/store.js';
-import { copyFromStore, setAttributes } from './file-writer.js';
+import { copyFromStore, isIntactCopy, setAttributes } from './file-writer.js';
 import type { Owners } from '../fs/owners.js';
 import { lstat, raw, shown, toBytePath } from '../fs/paths.js';
 import { dropSuperJournal, interruptedJournals } from './super-journals.js';
@@ -124,7 +124,9 @@ export function* extractFile(
   }
   const fd = openSync(path, 'wx', 0o600);
   try {
-    yield* copyFromStore(store, id, fd, 0);
+    const checksum = yield* copyFromStore(store, id, fd, 0, store.table.get(id)?.size ?? 0);
+    const is_intact = yield* isIntactCopy(store, id, checksum);
+    if (!is_intact) throw store.contents.damaged(id, 'its checksum is wrong');
     return fd;
   } catch (error) {
     closeSync(fd);

@@ -1,6 +1,6 @@
 /**
  * Protects the replicated data from other processes that have a replica's files open, such as a forgotten
- * `sqlite3` shell, a backup or a cron job. The checkouts of `--keep DIR` and `--keep FILE` both use it.
+ * `sqlite3` shell, a backup or a cron job.
  *
  * Such a process may have cached the file's contents, and may write at any time. Three rules keep it apart
  * from the checkout and from the next program:
@@ -29,27 +29,16 @@ import type { LocalFile, Tree } from '../fs/tree.js';
 import { areRefusalsReliable, endLease, tryWriteLease } from '../fs/write-leases.js';
 import { hasForeignLock } from '../sqlite/locks.js';
 import { companionsOf, databaseOfJournal, databaseOfMemory, isLeftoverMemory } from './companions.js';
-import type { DatabaseLock } from './database-lock.js';
 import { RetiredFiles } from './retired-files.js';
 import { findDeletedDatabases, VanishedDatabases } from './vanished-databases.js';
 import { WriteGuard } from './write-guard.js';
 
 export interface FileUsersOptions {
   readonly tree: Tree;
-  /** See `RetiredFilesOptions`. */
-  readonly state_paths: readonly string[];
-  /** A directory for a test file on each file system that has replicated files. */
-  readonly test_paths: readonly string[];
+  readonly state_path: string;
   /** Whether a byte path is one of the replicated ones. */
   readonly isReplicated: (path: string) => boolean;
   readonly log: Log;
-}
-
-interface OpenFile {
-  readonly fd: number;
-  /** Whether it is the writable descriptor of a `DatabaseLock`. */
-  readonly is_held: boolean;
-  readonly close: () => void;
 }
 
 /** A modest rate of copying, by which the cost of abandoning a file is estimated. */
@@ -75,8 +64,6 @@ export class FileUsers {
   readonly #options: FileUsersOptions;
   readonly #tree: Tree;
   readonly retired: RetiredFiles;
-  /** With `--keep FILE`: the lock of each database, by its byte path. */
-  readonly locks = new Map<string, DatabaseLock>();
   readonly #vanished: VanishedDatabases;
   #has_searched = false;
   /** The identities of the files that must get a new inode. */
@@ -92,11 +79,11 @@ export class FileUsers {
   #has_warned = false;
 
   constructor(options: FileUsersOptions) {
-    const { tree, state_paths, log } = options;
+    const { tree, state_path, log } = options;
     this.#options = options;
     this.#tree = tree;
     this.#vanished = new VanishedDatabases(tree);
-    this.retired = new RetiredFiles({ state_paths, log, isUnused: (fd) => this.#isUnused(fd) });
+    this.retired = new RetiredFiles({ state_path, log, isUnused: (fd) => this.#isUnused(fd) });
   }
 
   get is_promoting(): boolean {
@@ -124,17 +111,8 @@ export class FileUsers {
 
   /* --- Rule 1: changes in place --- */
 
-  /** Opens a file for a lease or a test, which a second descriptor of this process would spoil. */
-  open(path: string, flags = constants.O_RDONLY): OpenFile | undefined {
-    const held = this.locks.get(path)?.open();
-    if (held !== undefined) return { fd: held, is_held: true, close: () => undefined };
-    const fd = openUnlessDenied(path, flags);
-    return fd === undefined ? undefined : { fd, is_held: false, close: () => closeSync(fd) };
-  }
-
   guard(path: string, fd: number): WriteGuard {
-    const database = this.locks.get(databaseOfJournal(path) ?? path);
-    return new WriteGuard({ path, fd, database, tryLease: (one) => this.#tryWriteLease(one) });
+    return new WriteGuard({ path, fd, tryLease: (one) => this.#tryWriteLease(one) });
   }
 
   #tryWriteLease(fd: number): 'granted' | 'busy' | 'failed' {
@@ -152,7 +130,7 @@ export class FileUsers {
   }
 
   #trustsRefusals(): boolean {
-    this.#are_refusals_reliable ??= this.#options.test_paths.every(areRefusalsReliable);
+    this.#are_refusals_reliable ??= areRefusalsReliable(this.#options.state_path);
     return this.#are_refusals_reliable;
   }
 
@@ -190,7 +168,7 @@ export class FileUsers {
     this.#abandon(path);
     // The connection that has a journal open holds its locks on the database.
     const database = databaseOfJournal(path);
-    if (database !== undefined && this.isPathInUse(database)) this.#abandonDatabase(database);
+    if (database !== undefined && this.#isPathInUse(database)) this.#abandonDatabase(database);
     this.countConflict(path);
     return false;
   }
@@ -216,16 +194,15 @@ export class FileUsers {
    * stay.
    */
   remove(path: string, remove: () => void): void {
-    this.locks.get(path)?.release();
     // A connection that has a journal open is found through its database.
     const fd = databaseOfJournal(path) === undefined ? openUnlessDenied(path) : undefined;
     if (fd === undefined) return remove();
     try {
-      const is_in_use = this.#isInUse({ fd, is_held: false });
+      const is_in_use = this.#isInUse(fd);
       if (is_in_use) this.#retire(path, fd);
       remove();
       // A process may have opened the file since the first test.
-      if (!is_in_use && this.#isInUse({ fd, is_held: false })) this.#retire(path, fd);
+      if (!is_in_use && this.#isInUse(fd)) this.#retire(path, fd);
       const stats = fstatSync(fd, { bigint: true });
       this.#vanished.forget(identityOf(stats));
       if (this.#tree.byStats(stats)?.id === 0) this.#abandoned.delete(identityOf(stats));
@@ -240,7 +217,7 @@ export class FileUsers {
    */
   retireVanished(): void {
     this.#vanished.poll((path, fd) => {
-      if (this.#isInUse({ fd, is_held: false })) this.#retire(path, fd);
+      if (this.#isInUse(fd)) this.#retire(path, fd);
     });
   }
 
@@ -272,7 +249,7 @@ export class FileUsers {
     this.#abandon(database);
     for (const path of companionsOf(database)) {
       const stats = lstat(path);
-      // No pass would remove shared memory that is ignored, or that of `--keep FILE`.
+      // No pass would remove shared memory that is ignored.
       const is_memory = stats !== undefined && isLeftoverMemory(path, stats);
       if (is_memory) this.remove(path, () => unlinkSync(raw(path)));
       else this.#abandon(path);
@@ -308,37 +285,36 @@ export class FileUsers {
   /** Returns false if the file is in use. It stays in `#opened` unless it is shown to be unused. */
   #test(file: LocalFile): boolean {
     const path = this.#tree.pathOf(file);
-    const opened = path === undefined ? undefined : this.open(path);
-    if (path === undefined || opened === undefined) return true;
+    const fd = path === undefined ? undefined : openUnlessDenied(path);
+    if (path === undefined || fd === undefined) return true;
     try {
-      if (!file.is(fstatSync(opened.fd, { bigint: true }))) return true;
-      this.#vanished.track(file.identity, path, opened.fd);
+      if (!file.is(fstatSync(fd, { bigint: true }))) return true;
+      this.#vanished.track(file.identity, path, fd);
       // This consumes the event of the call above. A later `open` causes a later event, and the test sees an
       // earlier one.
       this.#tree.watches.drain();
       // A process without a lock on a new file has seen no earlier state of it.
-      if (this.#promotion?.created.has(file) === true) return !isLocked(opened.fd);
-      if (this.#isInUse(opened)) return false;
+      if (this.#promotion?.created.has(file) === true) return !isLocked(fd);
+      if (this.#isInUse(fd)) return false;
       this.#opened.delete(file);
       return true;
     } finally {
-      opened.close();
+      closeSync(fd);
     }
   }
 
   /** Whether another process has the file open for writing, or a lock on it. */
-  #isInUse({ fd, is_held }: Omit<OpenFile, 'close'>): boolean {
-    // A writable descriptor cannot get the read lease that would tell readers from writers.
-    if (is_held) return !this.#isUnused(fd);
+  #isInUse(fd: number): boolean {
     return (tryLease(fd) === 'writer' && this.#trustsRefusals()) || isLocked(fd);
   }
 
-  isPathInUse(path: string): boolean {
-    const opened = this.open(path);
+  #isPathInUse(path: string): boolean {
+    const fd = openUnlessDenied(path);
+    if (fd === undefined) return false;
     try {
-      return opened !== undefined && this.#isInUse(opened);
+      return this.#isInUse(fd);
     } finally {
-      opened?.close();
+      closeSync(fd);
     }
   }
 
@@ -367,7 +343,7 @@ function copyTimeOf({ stamp }: LocalFile): number {
 }
 
 /** The program has the node's permissions, so it cannot share such a file with another process. */
-function openUnlessDenied(path: string, flags = constants.O_RDONLY): number | undefined {
+export function openUnlessDenied(path: string, flags = constants.O_RDONLY): number | undefined {
   try {
     return openFile(path, flags);
   } catch (error) {

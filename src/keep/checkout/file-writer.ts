@@ -17,6 +17,10 @@
  *
  * MIXED means that the file has only replicated bytes, but not those of one version, as during a copy.
  *
+ * A piece also has bytes that no commit has written, and the disk may have damaged any of them in the store.
+ * A copy therefore updates the file's checksum from the blocks that it replaces and writes. The result must
+ * be the store's checksum, so the check covers every copied byte without reading the rest of the file.
+ *
  * Invariants:
  *
  * - An unknown file is never written to, because it may have data that the log lacks (D8).
@@ -24,7 +28,7 @@
  * - A file is written only inside its `WriteGuard`, where its stamp is checked and renewed. A stamp therefore
  *   never includes the write of another process (D18).
  * - A copy yields, so commits can arrive during it. The file becomes current only if none has changed it
- *   meanwhile.
+ *   meanwhile, and only after its checksum was checked (D10).
  */
 import {
   closeSync,
@@ -36,10 +40,10 @@ import {
   futimesSync,
   type BigIntStats,
 } from 'node:fs';
-import { checksumOfBlocks } from '../../common/block-checksum.js';
+import { BLOCK_BYTES, checksumOfBlocks } from '../../common/block-checksum.js';
 import { hasCode, isDiskError } from '../../common/errors.js';
 import { writeFullySync } from '../../common/file-io.js';
-import { changedRuns, nextRead } from '../../common/holes.js';
+import { changedRuns, nextData, nextRead } from '../../common/holes.js';
 import type { Log } from '../../common/logging.js';
 import { runSlice, type Work } from '../common/work.js';
 import { PIECE_BYTES } from '../store/contents.js';
@@ -51,7 +55,7 @@ import type { Owners } from '../fs/owners.js';
 import { openFile, readAt, shown, stampOf } from '../fs/paths.js';
 import type { LocalFile, Tree } from '../fs/tree.js';
 import { renewWalStamp } from './companions.js';
-import type { FileUsers } from './file-users.js';
+import { openUnlessDenied, type FileUsers } from './file-users.js';
 import type { WriteGuard } from './write-guard.js';
 
 /** How a local file differs from the store: the pieces in `offsets`, and everything from `from` on. */
@@ -60,6 +64,8 @@ interface Delta {
   readonly offsets: Set<number>;
   /** True until a commit changes the file, even if only its attributes. */
   is_empty: boolean;
+  /** The checksum of the local file before the delta is copied, if it is known. */
+  checksum: bigint | undefined;
 }
 
 export interface FileWriterOptions {
@@ -108,7 +114,7 @@ export class FileWriter {
   /** Makes the next update copy the whole file, which has only replicated bytes. */
   #rewrite(file: LocalFile): void {
     file.content = MIXED;
-    this.#deltas.set(file, { from: 0, offsets: new Set(), is_empty: false });
+    this.#deltas.set(file, { from: 0, offsets: new Set(), is_empty: false, checksum: 0n });
     this.#tree.dirty_files.add(file);
   }
 
@@ -118,7 +124,12 @@ export class FileWriter {
     this.#rounded.delete(file);
     // A delta must cover every commit since the contents that the file has, so none is started after a gap.
     if (file.content !== contentOf(file.id, before) && !this.#deltas.has(file)) return;
-    const delta = this.#deltas.get(file) ?? { from: Infinity, offsets: new Set<number>(), is_empty: false };
+    const delta = this.#deltas.get(file) ?? {
+      from: Infinity,
+      offsets: new Set<number>(),
+      is_empty: false,
+      checksum: before.checksum,
+    };
     delta.from = Math.min(delta.from, before.size, this.#store.table.get(file.id)?.size ?? 0);
     delta.is_empty = false;
     for (const [start, end] of commit.overwrites.get(file.id) ?? []) {
@@ -188,9 +199,8 @@ export class FileWriter {
   }
 
   *#write(file: LocalFile, path: string, flags: number): Work<boolean> {
-    const opened = this.#users.open(path, flags);
-    if (opened === undefined) return false;
-    const { fd } = opened;
+    const fd = openUnlessDenied(path, flags);
+    if (fd === undefined) return false;
     const guard = this.#users.guard(path, fd);
     let is_updated: boolean;
     try {
@@ -201,7 +211,7 @@ export class FileWriter {
         file.content = undefined;
         this.#deltas.delete(file);
       }
-      opened.close();
+      closeSync(fd);
       guard.close();
     }
     if (!guard.needs_comparison) return is_updated;
@@ -260,12 +270,19 @@ export class FileWriter {
   *#patch(file: LocalFile, fd: number): Work<boolean> {
     const delta = this.#deltas.get(file);
     // The store may change during the copy. Those changes are collected for the next update.
-    const next: Delta = { from: Infinity, offsets: new Set(), is_empty: true };
+    const next: Delta = { from: Infinity, offsets: new Set(), is_empty: true, checksum: undefined };
     let is_written = false;
     try {
       this.#deltas.set(file, next);
       file.content = MIXED;
-      if (delta !== undefined) yield* this.#copy(file.id, fd, delta);
+      if (delta !== undefined) {
+        next.checksum = yield* this.#copy(file.id, fd, delta);
+        const is_damaged = next.is_empty && !(yield* isIntactCopy(this.#store, file.id, next.checksum));
+        if (is_damaged) {
+          this.#noteDamaged(file);
+          return false;
+        }
+      }
       const inode = this.#store.table.get(file.id);
       if (inode === undefined) return false;
       if (next.is_empty) {
@@ -293,7 +310,12 @@ export class FileWriter {
       next = this.#auditPiece(file, next);
       if (typeof next === 'number') yield;
     }
-    const found = next === 'different' ? this.#tree.locate(file) : undefined;
+    return next === 'different' && this.#noteDamaged(file);
+  }
+
+  /** Makes a damaged file unknown. Returns false if it has left the directory. */
+  #noteDamaged(file: LocalFile): boolean {
+    const found = this.#tree.locate(file);
     if (found === undefined) return false;
     const text = `${shown(found.path)} is unreadable or differs from the replica; replacing it`;
     this.#log('warn', 'keep-damaged', text);
@@ -319,42 +341,82 @@ export class FileWriter {
     }
   }
 
-  *#copy(id: number, fd: number, delta: Delta): Work {
+  /** Returns the checksum that the file has afterwards, provided that it had the one in `delta`. */
+  *#copy(id: number, fd: number, delta: Delta): Work<bigint> {
     const { table, contents } = this.#store;
-    const from = Math.min(delta.from, table.get(id)?.size ?? 0);
-    if (fstatSync(fd).size > from) ftruncateSync(fd, from);
+    const size = table.get(id)?.size ?? 0;
+    const from = Math.min(delta.from, size);
+    const last_block = from - (from % BLOCK_BYTES);
+    let checksum = from === 0 ? 0n : (delta.checksum ?? (yield* checksumFrom(fd, 0)));
+    if (fstatSync(fd).size > from) {
+      if (from > 0) checksum ^= yield* checksumFrom(fd, last_block);
+      ftruncateSync(fd, from);
+      checksum ^= yield* checksumFrom(fd, last_block);
+    }
+    // A checksum consists of whole blocks, so an append to an incomplete block counts as an overwrite.
+    const end = Math.min(size, Math.ceil(from / BLOCK_BYTES) * BLOCK_BYTES);
+    if (end > from) delta.offsets.add(from - (from % PATCH_BYTES));
     for (const offset of delta.offsets) {
-      if (offset >= from) continue;
-      const bytes = contents.read(id, piece.subarray(0, Math.min(PATCH_BYTES, from - offset)), offset);
-      for (const [position, run] of changedRuns(bytes, offset, readAt(fd, present, offset))) {
+      if (offset >= end) continue;
+      const bytes = contents.read(id, piece.subarray(0, Math.min(PATCH_BYTES, end - offset)), offset);
+      readAt(fd, present, offset);
+      for (const [position, run] of changedRuns(bytes, offset, present)) {
+        const replaced = present.subarray(position - offset, position - offset + run.length);
+        checksum ^= checksumOfBlocks(replaced, position) ^ checksumOfBlocks(run, position);
         writeFullySync(fd, run, position);
       }
       yield;
     }
-    yield* copyFromStore(this.#store, id, fd, from);
+    return checksum ^ (yield* copyFromStore(this.#store, id, fd, end, size));
   }
 }
 
-/** Appends the committed contents of an inode to a file that has its first `from` bytes. */
-export function* copyFromStore({ table, contents }: Store, id: number, fd: number, from: number): Work {
-  const size = table.get(id)?.size ?? 0;
-  const before = { ...contents.get(id) };
+/** Returns the checksum of a local file's blocks from `start` on. */
+function* checksumFrom(fd: number, start: number): Work<bigint> {
+  const { size } = fstatSync(fd);
+  let checksum = 0n;
+  for (let offset = start; offset < size;) {
+    const bytes = readAt(fd, piece.subarray(0, Math.min(PIECE_BYTES, size - offset)), offset);
+    checksum ^= checksumOfBlocks(bytes, offset);
+    offset = nextRead(bytes, offset, size, (at) => nextData(fd, at));
+    yield;
+  }
+  return checksum;
+}
+
+/**
+ * Extends a file that ends at the block boundary `from` to `size`, with the contents of an inode. Returns the
+ * checksum of the new blocks, for `isIntactCopy`.
+ */
+export function* copyFromStore(
+  { contents }: Store,
+  id: number,
+  fd: number,
+  from: number,
+  size: number,
+): Work<bigint> {
   let checksum = 0n;
   for (let offset = from; offset < size;) {
     const bytes = contents.read(id, piece.subarray(0, Math.min(PIECE_BYTES, size - offset)), offset);
-    if (from === 0) checksum ^= checksumOfBlocks(bytes, offset);
+    checksum ^= checksumOfBlocks(bytes, offset);
     for (const [position, run] of changedRuns(bytes, offset)) writeFullySync(fd, run, position);
     offset = nextRead(bytes, offset, size, (at) => contents.nextData(id, at));
     yield;
   }
   ftruncateSync(fd, size);
-  // Damage in the store must not reach the directory (D10). The checksum covers the whole file with its
-  // staged bytes, so it applies only to a complete copy of a file that had none and has not changed
-  // meanwhile.
-  const is_checkable = from === 0 && before.size === size && contents.get(id)?.version === before.version;
-  if (is_checkable && before.is_unverified !== true && checksum !== before.checksum) {
-    throw contents.damaged(id, 'its checksum is wrong');
-  }
+  return checksum;
+}
+
+/**
+ * Checks the checksum of a copy of an inode's committed contents (D10). Throws a DamagedReplicaError if the
+ * store is damaged, and returns false if only the copy is. It reads the store only if the checksums differ or
+ * the store has none.
+ */
+export function* isIntactCopy(store: Store, id: number, checksum: bigint): Work<boolean> {
+  const expected = store.checksumOf(id);
+  if (checksum === expected) return true;
+  yield* store.contents.verify(id);
+  return expected === undefined;
 }
 
 function hasAttributes({ mode, mtimeNs }: BigIntStats, inode: Inode): boolean {

@@ -31,8 +31,7 @@ import { RETIRED, UNREPLICATED } from '../common/reserved-names.js';
 import { destinationOf, type RetiredFacts } from './destination.js';
 
 export interface RetiredFilesOptions {
-  /** The node's private directories, at least one on each file system that has replicated files. */
-  readonly state_paths: readonly string[];
+  readonly state_path: string;
   /** Whether no other process uses the file behind this descriptor. */
   readonly isUnused: (fd: number) => boolean;
   readonly log: Log;
@@ -54,7 +53,7 @@ const MAX_KEPT_NAME_BYTES = 180;
 
 export class RetiredFiles {
   readonly #options: RetiredFilesOptions;
-  readonly #directories: readonly string[];
+  readonly #directory: string;
   /** By device and inode number. */
   readonly #files = new Map<string, RetiredFile>();
   /** Whether every link of an earlier session is locked. */
@@ -62,7 +61,7 @@ export class RetiredFiles {
 
   constructor(options: RetiredFilesOptions) {
     this.#options = options;
-    this.#directories = [...new Set(options.state_paths)].map((path) => `${toBytePath(path)}/${RETIRED}`);
+    this.#directory = `${toBytePath(options.state_path)}/${RETIRED}`;
   }
 
   /** One line for each file that another process still has open. */
@@ -91,18 +90,14 @@ export class RetiredFiles {
 
   #link(path: string, fd: number): string {
     const name = prefixOf(fd) + basename(path).slice(-MAX_KEPT_NAME_BYTES);
-    let cause: unknown;
-    for (const directory of this.#directories) {
-      try {
-        mkdirSync(raw(directory), { recursive: true, mode: 0o700 });
-        if (!isAt(`${directory}/${name}`, fd)) linkSync(raw(path), raw(`${directory}/${name}`));
-        return `${directory}/${name}`;
-      } catch (error) {
-        cause = error;
-        if (!hasCode(error, 'EXDEV')) break;
-      }
+    const link = `${this.#directory}/${name}`;
+    try {
+      mkdirSync(raw(this.#directory), { recursive: true, mode: 0o700 });
+      if (!isAt(link, fd)) linkSync(raw(path), raw(link));
+      return link;
+    } catch (error) {
+      throw inUse(path, `it cannot be linked (${describeError(error)})`);
     }
-    throw inUse(path, `it cannot be linked (${describeError(cause)})`);
   }
 
   #report(path: string): string | undefined {
@@ -118,9 +113,7 @@ export class RetiredFiles {
    */
   requireLocks(): void {
     if (this.#is_recovered) return;
-    for (const directory of this.#directories) {
-      for (const name of list(directory)) this.#recover(`${directory}/${name}`);
-    }
+    for (const name of list(this.#directory)) this.#recover(`${this.#directory}/${name}`);
     this.#is_recovered = true;
   }
 

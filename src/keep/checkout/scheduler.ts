@@ -1,6 +1,6 @@
 /**
  * Schedules the checkout of a replica. A commit or an inotify event starts a timer, which runs one pass of
- * the `Updater`. Passes repeat until the directory equals the store, and a failed one is retried after a
+ * the `Checkout`. Passes repeat until the directory equals the store, and a failed one is retried after a
  * second. A promotion calls `settle` instead of waiting for the timer.
  *
  * At most one pass runs at a time. The directory marker (fs/directory-marker.ts) allows a later checkout to
@@ -10,10 +10,10 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describeError, isOutOfSpace } from '../../common/errors.js';
 import { KeepError } from '../common/errors.js';
-import { runSliced, type Work } from '../common/work.js';
+import { runSliced } from '../common/work.js';
 import { DamagedReplicaError } from '../store/contents.js';
 import type { Commit } from '../store/store.js';
-import type { CheckoutOptions } from './checkout.js';
+import type { Checkout, CheckoutOptions } from './checkout.js';
 import type { MarkerWriter } from '../fs/directory-marker.js';
 
 /** Changes are collected for this long, so that a page that changes often is copied once. */
@@ -22,33 +22,18 @@ const DELAY_MS = 100;
 const INTERVAL_MS = 500;
 const RETRY_MS = 1_000;
 
-/** Makes local files equal to the store. See `Checkout`. */
-export interface Updater {
-  /** Whether no name or file is marked for an update. */
-  readonly is_current: boolean;
-  /** Whether every file in the directory has been checked, although later commits may be pending. */
-  readonly has_all_names: boolean;
-  onCommit(commit: Commit): void;
-  update(): Work;
-  /** Marks the files that could not be moved away, so that the next pass tries again. */
-  retryUnmovable(): void;
-  /** Compares the local copy of one inode with the store, for the scrub. */
-  audit(id: number): Work;
-  /** Prepares the files for the program. For `modes`, see legacy/changeset-checkout.ts. */
-  restrict(modes?: readonly number[]): void;
-  close?(): void;
-}
-
 export interface CheckoutSchedulerOptions extends Pick<CheckoutOptions, 'tree' | 'known' | 'users'> {
-  readonly checkout: Updater;
+  readonly checkout: Checkout;
   readonly marker: MarkerWriter;
+  /** Completes the entry that is being applied. Until then, the store's table is ahead of its contents. */
+  readonly finishEntry: () => void;
   readonly onFull: () => void;
   readonly onDamaged: (error: DamagedReplicaError) => void;
 }
 
 export class CheckoutScheduler {
   readonly #options: CheckoutSchedulerOptions;
-  readonly checkout: Updater;
+  readonly checkout: Checkout;
   readonly #stopped = new AbortController();
   #timer: NodeJS.Timeout | undefined;
   #pass: Promise<void> | undefined;
@@ -129,14 +114,16 @@ export class CheckoutScheduler {
   }
 
   async #update(): Promise<void> {
-    const { tree, marker, known, onDamaged } = this.#options;
+    const { tree, marker, known, finishEntry, onDamaged } = this.#options;
     const wait = async (): Promise<void> => {
       await nextTurn();
+      finishEntry();
       marker.report({ type: 'activity' });
     };
     const began_ms = Date.now();
     try {
       await nextTurn();
+      finishEntry();
       tree.watches.drain();
       this.#stopped.signal.throwIfAborted();
       if (!this.checkout.is_current) marker.report({ type: 'activity' });
@@ -174,6 +161,5 @@ export class CheckoutScheduler {
     clearTimeout(this.#timer);
     this.#options.tree.onOpened = () => undefined;
     this.#options.users.stop();
-    this.checkout.close?.();
   }
 }

@@ -14,14 +14,11 @@ import { tryLock } from '../../journal/native-lock.js';
 import { openFile } from '../fs/paths.js';
 import { endLease } from '../fs/write-leases.js';
 import { databaseOfJournal } from './companions.js';
-import type { DatabaseLock } from './database-lock.js';
 
 export interface WriteGuardOptions {
   readonly path: string;
   readonly fd: number;
   readonly tryLease: (fd: number) => 'granted' | 'busy' | 'failed';
-  /** The lock that the checkout already has for the file's database, if any. */
-  readonly database: DatabaseLock | undefined;
 }
 
 export class WriteGuard {
@@ -55,8 +52,7 @@ export class WriteGuard {
   }
 
   #tryLock(): boolean {
-    const { path, database } = this.#options;
-    if (database !== undefined) return database.tryExclude();
+    const { path } = this.#options;
     try {
       this.#lock_fd ??= openFile(databaseOfJournal(path) ?? path, constants.O_RDWR);
     } catch (error) {

@@ -15,7 +15,7 @@
  * - `unreadable`: a system call failed.
  * - `exists`: the target of a backup exists.
  *
- * `replaced`, `damaged` and `bypassed` end the epoch: some commits can no longer be replicated, so
+ * `replaced` and `damaged` end the epoch: some commits can no longer be replicated, so
  * no further output may be released.
  */
 export type KeepErrorCode =
@@ -28,8 +28,7 @@ export type KeepErrorCode =
   | 'unreadable'
   | 'exists'
   | 'replaced'
-  | 'damaged'
-  | 'bypassed';
+  | 'damaged';
 
 /** A failure to read or back up a database. The message names the file, the cause and the remedy. */
 export class KeepError extends Error {
@@ -45,7 +44,7 @@ export class KeepError extends Error {
 
   /** Whether the program must be stopped and restarted from the replicated state. */
   get ends_epoch(): boolean {
-    return ['replaced', 'damaged', 'bypassed'].includes(this.code);
+    return ['replaced', 'damaged'].includes(this.code);
   }
 }
 

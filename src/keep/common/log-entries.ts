@@ -39,7 +39,7 @@ export interface Epochs {
   readonly unfinished: number;
   /** Whether any transaction has completed. Only then do the replicas contain a database. */
   readonly has_files: boolean;
-  /** The number of databases of `changesets`, fixed by the first epoch. See `databasesIn`. */
+  /** The number of databases of `changesets`, fixed by the first epoch. */
   readonly files: number;
   /** Whether the entry format of this epoch is `tree`. Despite the name, this includes `--keep FILE`. */
   readonly is_directory?: true;
@@ -56,9 +56,8 @@ export interface Epochs {
  * The kind of data that the log has committed. It changes only in this order, and may skip steps.
  *
  * - `empty`: nothing. The first primary's local files will become the cluster's.
- * - `changesets`: the databases of `--keep FILE` in the legacy format, until an upgraded primary converts
- *   them.
- * - `databases`: the databases of `--keep FILE`.
+ * - `changesets`: the databases of `--keep FILE`, as releases up to 0.4.0 logged them.
+ * - `databases`: the same, as releases 0.5.0 to 1.1.0 logged them. No program runs on either any more.
  * - `directory`: the directory of `--keep DIR`.
  */
 export type LogContents = 'empty' | 'changesets' | 'databases' | 'directory';
@@ -71,33 +70,10 @@ export function contentsOf({ has_files, has_tree, databases }: Epochs): LogConte
   return has_files ? 'changesets' : 'empty';
 }
 
-/** Whether the store has these contents as a tree of named files, which a checkout can follow. */
-export function isTree(contents: LogContents): boolean {
-  return contents === 'databases' || contents === 'directory';
-}
-
-/**
- * The number of databases that every member must name with `--keep`; undefined if the log has not fixed it.
- */
-export function databasesIn(epochs: Epochs): number | undefined {
-  switch (contentsOf(epochs)) {
-    case 'empty':
-      // Only a promotion for changesets contains the number.
-      return epochs.epoch > 0 && entryFormatOf(epochs) === 'changesets' ? epochs.files : undefined;
-    case 'changesets':
-      return epochs.files;
-    case 'databases':
-      return epochs.databases;
-    case 'directory':
-      return undefined;
-  }
-}
-
 /**
  * The encoding of the chunks of one epoch, which its promotion fixes.
  *
- * - `tree`: changes to files and their names (`store/records.ts`). Both `--keep DIR` and `--keep FILE` write
- *   these.
+ * - `tree`: changes to files and their names (`store/records.ts`).
  * - `changesets`: SQLite pages. They are still applied, but no longer written (`legacy/changeset.ts`).
  */
 export type EntryFormat = 'tree' | 'changesets';
@@ -116,7 +92,7 @@ export const NO_EPOCH: Epochs = {
   files: 1,
 };
 
-/** The maximum number of databases of a program. */
+/** The maximum number of databases of `--keep FILE`. */
 export const MAX_FILES = 9;
 
 /** The entry that promotes a node. It names the session because another node may submit it. */
@@ -194,15 +170,16 @@ const FOREIGN = JSON.stringify({
   error: 'this log belongs to a program that is kept: use another cluster for other values',
 });
 
-export function formatPromotion({ epoch, node, session, files = 1, entry_format }: Promotion): string {
-  const databases = files === 1 ? '' : `,"files":${files}`;
-  const more = entry_format === 'tree' ? ',"format":2' : databases;
-  return `{"hold":${epoch},"node":${node},"session":${session}${more}}`;
+export function formatPromotion({
+  epoch,
+  node,
+  session,
+}: Pick<Promotion, 'epoch' | 'node' | 'session'>): string {
+  return `{"hold":${epoch},"node":${node},"session":${session},"format":2}`;
 }
 
-export function formatChunk({ epoch, no, is_last, content, file = 0 }: Chunk): string {
-  const which = file === 0 ? '' : `"file":${file},`;
-  return `{"hold":${epoch},"no":${no},${which}"${is_last ? 'pages' : 'part'}":"${content}"}`;
+export function formatChunk({ epoch, no, is_last, content }: Omit<Chunk, 'file'>): string {
+  return `{"hold":${epoch},"no":${no},"${is_last ? 'pages' : 'part'}":"${content}"}`;
 }
 
 /**

@@ -27,6 +27,6 @@ export function admission(
   }
   if (primary.target !== undefined) return wait('a switchover is in progress');
   if (is_pre_start) return wait('the pre-start command is running');
-  const are_files_ready = ['running', 'restarting', 'resting'].includes(primary.stage);
+  const are_files_ready = ['running', 'resting'].includes(primary.stage);
   return are_files_ready ? { type: 'ready' } : wait('this node is still becoming the primary');
 }

@@ -14,16 +14,8 @@ export interface RunRequest {
   readonly as?: { readonly user: string; readonly words: readonly string[] };
 }
 
-/**
- * A node of 0.6.0 or earlier ignores `as`, and must not run the command as its own user. It gets a program that does
- * not exist, and quotes this name in its refusal.
- */
-const UNSUPPORTED_USER = '--user needs a node of 0.7.0 or later';
-
 export function runRequest(words: readonly string[], user: string | undefined): RunRequest {
-  return user === undefined
-    ? { type: 'run', words }
-    : { type: 'run', words: [UNSUPPORTED_USER], as: { user, words } };
+  return user === undefined ? { type: 'run', words } : { type: 'run', words: [], as: { user, words } };
 }
 
 export type ExecRequest =

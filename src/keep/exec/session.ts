@@ -16,12 +16,7 @@ import { findProgram } from '../../process/app-command.js';
 import { AppPipes } from '../../process/app-pipes.js';
 import type { SupervisedProcess } from '../../process/supervised-process.js';
 import { findUser, type User } from '../../process/users.js';
-import {
-  ABORT_TIMEOUT_MS,
-  commandOptions,
-  type CommandEnd,
-  type Program,
-} from '../program/process/supervisor.js';
+import { ABORT_TIMEOUT_MS, commandOptions, type Program } from '../program/process/supervisor.js';
 import {
   receive,
   send,
@@ -50,8 +45,6 @@ export type Admission =
 export interface ExecHost {
   readonly program: Pick<Program, 'inContext' | 'startCommand' | 'stop_timeout_ms' | 'working_directory'>;
   readonly admission: () => Admission;
-  /** See `PrimaryEpoch.beginCommand`. */
-  readonly beginCommand: () => CommandEnd | undefined;
   /** Resolves to `NotPrimary.client_file`. */
   readonly clientFile: () => Promise<string>;
   /** Why replication does not proceed; undefined if it does. */
@@ -155,7 +148,6 @@ export class ExecSession {
       if (admitted.type === 'replica') this.#end({ ...admitted, client_file: await this.#host.clientFile() });
       return;
     }
-    const endCommand = this.#host.beginCommand();
     // No `await` separates the admission from the start, so the epoch cannot end between them.
     const command = program.startCommand({
       file: found[0] ?? name,
@@ -171,7 +163,6 @@ export class ExecSession {
     log('info', 'keep-exec', `running ${this.#name} for a local administrator`);
     send(this.#socket, { type: 'started' });
     const { code, signal, reason } = await command.exited;
-    await endCommand?.();
     if (code === undefined && signal === undefined) throw new Error(`${name} ${reason}`);
     log('info', 'keep-exec', `${this.#name} ${reason}`);
     await command.drained;

@@ -24,10 +24,7 @@ export function hasDiverged(alias: PathAlias): boolean {
   return isAccessible(path) && !isSamePlace(path, alias.configured);
 }
 
-/**
- * Whether two paths lead to the same directory or file, or will once it is created. Hard links do not count,
- * because SQLite would give each its own WAL.
- */
+/** Whether two paths lead to the same directory, or will once it is created. */
 export function isSamePlace(path: string, other: string): boolean {
   if (isSameDirectory(path, other)) return true;
   const one = tryResolveLinks(path);

@@ -62,7 +62,7 @@ export interface DirectoryMarker {
   readonly settled_ms?: number;
   /** Whether the user has changed a file after the last period, which therefore must not be extended. */
   readonly is_limited?: true;
-  /** If this is absent, the directory may have writes that the store lacks. See legacy/missed-writes.ts. */
+  /** If this is absent, the directory may have writes that the store lacks. See legacy/directory-marker.ts. */
   readonly version?: 2;
 }
 
@@ -152,9 +152,7 @@ export type NodeEvent =
   /** A crashed run has recorded its periods ahead of time, but a change since this start is the user's. */
   | 'node-started'
   /** The program may have outlived the replica process, and a shutdown checkpoints the databases. */
-  | 'program-exited'
-  /** A database has changed since the last cut, so it may be the user's. */
-  | 'changed-at-shutdown';
+  | 'program-exited';
 
 export function amendDirectoryMarker(state_path: string, event: NodeEvent): void {
   const marker = readDirectoryMarker(state_path);
@@ -164,8 +162,6 @@ export function amendDirectoryMarker(state_path: string, event: NodeEvent): void
       return endPeriods(state_path, marker, Math.floor(performance.timeOrigin));
     case 'program-exited':
       return extendToPresent(state_path, marker);
-    case 'changed-at-shutdown':
-      return endPeriods(state_path, marker, 0);
   }
 }
 

@@ -36,18 +36,6 @@ export interface Abilities {
 
 export const NO_ABILITIES: Abilities = { timestamps: 'unreliable', leases: 'none' };
 
-/** Returns the abilities that both file systems have. */
-export function commonAbilities(a: Abilities, b: Abilities): Abilities {
-  return {
-    timestamps:
-      (['unreliable', 'coarse'] as const).find((one) => [a.timestamps, b.timestamps].includes(one)) ??
-      'exact',
-    leases: (['none', 'descriptors'] as const).find((one) => [a.leases, b.leases].includes(one)) ?? 'all',
-    has_range_sync: a.has_range_sync && b.has_range_sync,
-    lacks_deletion_times: a.lacks_deletion_times === true || b.lacks_deletion_times === true,
-  };
-}
-
 export const F_SETLEASE = 1_024;
 const F_RDLCK = 0;
 export const F_UNLCK = 2;

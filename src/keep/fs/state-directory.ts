@@ -37,8 +37,6 @@ export const NODE_LOCK = 'node.lock';
  * that a replica may have used the files.
  */
 export const SHARING_LOCK = 'sharing.lock';
-/** The file that the nodes of `--keep FILE` lock instead. */
-export const USERS_LOCK = 'users.lock';
 
 export function possibleStatePaths(directory: string): [inner: string, outer: string] {
   return [join(directory, INNER_STATE), outerStatePath(directory)];

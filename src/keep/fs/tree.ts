@@ -92,8 +92,6 @@ export class Tree {
   readonly device: bigint;
   ignore: IgnoreRules;
   readonly #by_identity = new Map<string, LocalFile>();
-  /** The result of `scopeOf` for each file that has one. */
-  readonly #scopes = new WeakMap<LocalFile, string>();
   readonly #by_id = new Map<number, LocalFile>();
   /** The names to examine in each directory. The value is true if an event concerned the name. */
   readonly dirty_names = new Map<LocalFile, Map<string, boolean>>();
@@ -132,7 +130,7 @@ export class Tree {
     this.ignore = ignore;
     this.device = stats.dev;
     this.root = this.add(ROOT, stats);
-    this.watches = new InotifyWatches((file, mask, name) => this.note(file, mask, name));
+    this.watches = new InotifyWatches((file, mask, name) => this.#note(file, mask, name));
   }
 
   /** Changes if the paths lead to other files than those that a marker covers. */
@@ -153,28 +151,17 @@ export class Tree {
   }
 
   byStats(stats: BigIntStats): LocalFile | undefined {
-    return this.#by_identity.get(this.scopeOf(stats) + identityOf(stats));
-  }
-
-  /** Distinguishes files with equal identities. A directory is on one file system, so it has none. */
-  protected scopeOf(_stats: BigIntStats): string {
-    return '';
-  }
-
-  #keyOf(file: LocalFile): string {
-    return (this.#scopes.get(file) ?? '') + file.identity;
+    return this.#by_identity.get(identityOf(stats));
   }
 
   has(file: LocalFile): boolean {
-    return this.#by_identity.get(this.#keyOf(file)) === file;
+    return this.#by_identity.get(file.identity) === file;
   }
 
   /** Adds a file without a name. A directory is listed later. */
   add(id: number, stats: BigIntStats): LocalFile {
     const file = new LocalFile(id, stats);
-    const scope = this.scopeOf(stats);
-    if (scope !== '') this.#scopes.set(file, scope);
-    this.#by_identity.set(this.#keyOf(file), file);
+    this.#by_identity.set(file.identity, file);
     this.#by_id.set(id, file);
     if (file.type === 'directory') this.unlisted.add(file);
     return file;
@@ -211,7 +198,7 @@ export class Tree {
         this.setName(next, name, undefined);
         if (child.links.length === 0) pending.push(child);
       }
-      this.#by_identity.delete(this.#keyOf(next));
+      this.#by_identity.delete(next.identity);
       if (this.#by_id.get(next.id) === next) this.#by_id.delete(next.id);
       this.watches.remove(next);
       this.opened?.delete(next);
@@ -279,7 +266,7 @@ export class Tree {
   }
 
   /** Turns an inotify event into marks. `file` is undefined after an overflow. */
-  protected note(file: LocalFile | undefined, mask: number, name: string): void {
+  #note(file: LocalFile | undefined, mask: number, name: string): void {
     if (file === undefined) this.#noteOverflow();
     else if (file.entries !== undefined) this.onEvent(this.#noteName(file, mask, name));
     else if (mask === IN.open) this.#noteOpened(file, false);

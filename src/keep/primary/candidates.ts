@@ -16,16 +16,13 @@ import { quorumSize } from '../../core/types/quorum.js';
 import type { ReplicationPeers } from '../../cluster/program/node/replication-peers.js';
 import { contentsOf, type Epochs } from '../common/log-entries.js';
 import type { Upstream } from '../proxy/router.js';
-import { databaseSources, directorySources, waitFor, wantsDirectory, type Sources } from './first-primary.js';
+import { directorySources, waitFor, type Sources } from './first-primary.js';
 import { latestPrimary, rankOf, type ReplicationMember } from '../../cluster/program/program-status.js';
 import { timeoutsFor } from './state.js';
 import type { Member, MembersEvent } from './events.js';
 import { LastResortWait } from './last-resort-wait.js';
 import { membersEvent } from './primary-monitor.js';
 import { WaitLog } from './wait-log.js';
-import { MixedCluster } from '../legacy/mixed-cluster.js';
-import { preferAdoptingPrimary } from '../legacy/missed-writes.js';
-import type { Mode } from '../program/files/mode.js';
 import { phaseOf } from '../../cluster/program/program-phase.js';
 
 /**
@@ -59,30 +56,22 @@ export class Candidates {
   readonly #last_resort = new LastResortWait();
   /** When `PrimaryMonitor` reached its current verdict; undefined if it has none. */
   #replaced_ms: number | undefined;
-  /** When the primary was last seen copying its directory in a migration. */
-  copying_ms = -Infinity;
-  readonly legacy: MixedCluster;
 
   constructor(peers: ReplicationPeers, log: Log) {
     this.#peers = peers;
     this.#log = log;
     this.#first_start = new WaitLog((reason) => log('warn', 'keep-waits', reason));
     this.#failover = new WaitLog((reason) => log('warn', 'keep-waits', reason));
-    this.legacy = new MixedCluster(peers);
   }
 
-  /**
-   * `source` is the member whose directory a migration is copying. `PrimaryMonitor` decides when it has
-   * failed.
-   */
-  #reachable(source?: number): ReplicationMember[] {
+  #reachable(): ReplicationMember[] {
     const { members, leader_timeout_ms } = this.#peers;
     const { silence_ms } = timeoutsFor(leader_timeout_ms);
-    return members.filter(({ node, idle_ms }) => idle_ms <= silence_ms || node === source);
+    return members.filter(({ idle_ms }) => idle_ms <= silence_ms);
   }
 
-  #reachableVoters(source?: number): ReplicationMember[] {
-    return this.#reachable(source).filter(({ role }) => role === 'voter');
+  #reachableVoters(): ReplicationMember[] {
+    return this.#reachable().filter(({ role }) => role === 'voter');
   }
 
   /** Returns the `members` event for the state machine. `is_replaced`: `PrimaryMonitor` has a verdict. */
@@ -136,39 +125,27 @@ export class Candidates {
 
   /** Returns the eligible members, best first: by `rankOf`, then this node, then by replication lag. */
   eligible(epochs: Epochs): Member[] {
-    const source = this.#copying(epochs)?.node;
-    if (source !== undefined) this.copying_ms = performance.now();
-    const voters = this.#reachableVoters(source);
+    const voters = this.#reachableVoters();
     const suitable = this.#suitable(voters, epochs);
     this.#first_start.note(this.#is_behind ? undefined : suitable.wait);
 
-    const { legacy } = this;
     const { self } = this.#peers;
-    const is_first_directory = contentsOf(epochs) === 'empty' && wantsDirectory(voters);
     // After an abrupt switchover, a slow link may delay the primary's own proposal of its successor.
     const appointed = voters.find(({ node, crashed }) => node === epochs.node && crashed === epochs.epoch);
     const rank = (member: ReplicationMember): number =>
       member.node === appointed?.successor ? -1 : 2 * rankOf(member) + (member.node === self ? 0 : 1);
     return suitable.members
-      .filter((member) => canBePromoted(member) && !legacy.excludes(member.node, epochs, is_first_directory))
+      .filter(canBePromoted)
       .toSorted((a, b) => rank(a) - rank(b) || a.behind - b.behind || a.node - b.node)
-      .map(({ node, session }): Member => {
-        const writes_trees = is_first_directory || legacy.writesTrees(node);
-        return writes_trees ? { node, session, entry_format: 'tree' } : { node, session };
-      });
+      .map(({ node, session }): Member => ({ node, session }));
   }
 
-  /** The voters whose local files do not rule out a promotion. */
+  /** The voters whose local files do not rule out a promotion. There are none until the log has their format. */
   #suitable(voters: readonly ReplicationMember[], epochs: Epochs): Sources {
-    switch (contentsOf(epochs)) {
-      case 'empty':
-        return this.#firstPrimaries(voters, wantsDirectory(voters) ? 'directory' : 'databases');
-      case 'changesets':
-      case 'databases':
-        return { members: voters };
-      case 'directory':
-        return { members: preferAdoptingPrimary(voters, epochs) };
-    }
+    const sources: Sources =
+      contentsOf(epochs) === 'empty' ? this.#firstPrimaries(voters) : { members: voters };
+    const wait = sources.wait ?? this.#peers.raiseFormat();
+    return wait === undefined ? sources : waitFor(wait);
   }
 
   /** Whether the log may already have the first start, although this replica has not applied it. */
@@ -176,48 +153,26 @@ export class Candidates {
     return this.#peers.primary !== undefined || this.#peers.is_replaying;
   }
 
-  /** Returns the primary if it is copying its directory in a migration. */
-  #copying({ node: primary }: Epochs): ReplicationMember | undefined {
-    return this.#peers.members.find(({ node, directory }) => node === primary && directory === 'copying');
-  }
-
-  /** Why this node is the last choice at a failover during a rolling upgrade. */
-  upgradeWait(epochs: Epochs): string | undefined {
-    return this.legacy.upgradeWait(epochs, () => this.#reachableVoters());
-  }
-
-  /** The members whose directory may become the cluster's; none if no member has `--keep DIR`. */
-  directorySources(): Sources {
-    const voters = this.#reachableVoters();
-    return wantsDirectory(voters) ? this.#firstPrimaries(voters, 'directory') : { members: [] };
-  }
-
   /** A voter that has not reported may be the one with the user's data, so all must be among `voters`. */
-  #firstPrimaries(voters: readonly ReplicationMember[], mode: Mode): Sources {
+  #firstPrimaries(voters: readonly ReplicationMember[]): Sources {
     const missing = this.#peers.voters - voters.length;
     if (missing > 0) {
       return waitFor(
         `the first start waits until all members run with --keep; number of missing members: ${missing}`,
       );
     }
-    const sources = mode === 'directory' ? directorySources(voters) : databaseSources(voters);
+    const sources = directorySources(voters);
     if (sources.wait !== undefined) return sources;
-    const needs_format = mode === 'directory' || voters.every(({ node }) => !this.legacy.isLegacy(node));
-    const unsupported = needs_format ? this.#peers.raiseFormat() : undefined;
-    if (unsupported !== undefined) return waitFor(unsupported);
     const { node, problem } = sources.members.find((member) => member.problem !== undefined) ?? {};
     const is_stuck = problem !== undefined && sources.members.every(({ is_failing }) => is_failing);
     return is_stuck ? waitFor(`the program cannot start on member ${node}: ${problem}`) : sources;
   }
 
-  /** Returns the route to a proxy port on the primary, if that is another node. */
-  proxyOfPrimary(front: number): Upstream | undefined {
+  /** Returns the route to the primary, if that is another node. */
+  proxyOfPrimary(): Upstream | undefined {
     const { self, members } = this.#peers;
     const primary = latestPrimary(members.filter(({ node }) => node !== self));
-    const port = primary?.fronts.split(',')[front];
-    if (primary?.tunnel === true) return { type: 'tunnel', epoch: primary.runs, address: primary.address };
-    if (primary === undefined || port === undefined) return undefined;
-    return { type: 'there', epoch: primary.runs, address: { address: primary.address.address, port } };
+    return primary && { type: 'tunnel', epoch: primary.runs, address: primary.address };
   }
 
   /** Logs a new primary and transfers leadership to it, because each response waits for the leader. */
@@ -246,7 +201,6 @@ export class Candidates {
    * client, as when only one of the two has the cluster key. A leader can always reach its own log.
    */
   #stalled(epochs: Epochs): ReplicationMember | undefined {
-    if (this.#copying(epochs) !== undefined) return undefined;
     return this.#reachable().find(
       (member) => member.node === epochs.node && ['starting', 'paused'].includes(phaseOf(member)),
     );
@@ -254,7 +208,6 @@ export class Candidates {
 
   #notePrimary(primary: ReplicationMember): void {
     const { node, address, runs } = primary;
-    this.legacy.notePrimary(primary);
     this.#last_resort.noteService();
     const text = `the primary is ${formatAddress(address)}; this node is a replica`;
     const promotion = `${runs} ${text}`;
@@ -266,6 +219,6 @@ export class Candidates {
 }
 
 /** A promotion names the member's log session, so it must have opened one. */
-export function canBePromoted({ session, is_failing }: ReplicationMember): boolean {
+function canBePromoted({ session, is_failing }: ReplicationMember): boolean {
   return session > 0 && !is_failing;
 }

@@ -1,5 +1,5 @@
 /**
- * The node's side of the capture during one epoch, in both modes. A cut is the state of the program's files
+ * The node's side of the capture during one epoch. A cut is the state of the program's files
  * at one instant. The replica process computes its differences from the store (`capture/capture.ts`); this
  * class requests cuts, and holds their chunks until the log has accepted them.
  *
@@ -20,7 +20,6 @@
  *
  * The replica process does not control the program, so this class also pauses it when a cut needs that.
  */
-import { setTimeout as pause } from 'node:timers/promises';
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { disk } from '../../journal/storage.js';
@@ -35,7 +34,6 @@ import { GROWTH_PER_CUT, type Cut } from '../capture/capture.js';
 import type { Program } from '../program/process/supervisor.js';
 import type { ControlClient } from '../replica/control.js';
 import { TransferWindow } from './transfer-window.js';
-import type { Blocked } from '../databases/node/database-monitor.js';
 import { IDLE_CHECK_MS } from './cycle.js';
 import { conditionIf, type Condition } from '../../cluster/conditions/condition.js';
 
@@ -47,8 +45,6 @@ const BLOCKED_REPORT_MS = 2_000;
 const BLOCKED_FAILOVER_MS = 4_000;
 /** Fewer results may be unrelated failures during one long cut. */
 const MIN_BLOCKED_RESULTS = 5;
-/** A poll that `check` has blocked returns after this time, which is far below the pause timeout. */
-const BLOCKED_POLL_MS = 20;
 /** A cut that makes progress is only reported. */
 const SLOW_REPORT_MS = 5_000;
 /** A request counts as blocked after this time. A replica process that copies a large file needs seconds. */
@@ -78,12 +74,8 @@ export interface DirectoryCaptureOptions {
   readonly hasLeft: () => boolean;
   /** Why the directory must not be committed yet; undefined if it may. */
   readonly whyHeld: () => Promise<string | undefined>;
-  /** Precedes each cut. `empty`: there is nothing to replicate. Rejects if the epoch must end. */
-  readonly check?: (() => Promise<Blocked | 'empty' | undefined>) | undefined;
   /** Whether the log has the directory, so that another node could serve from it. */
   readonly isReplicated: () => boolean;
-  /** The format of the log. */
-  readonly format: () => number;
   readonly attachments: Pick<AttachmentStore, 'release' | 'releaseAll'>;
   readonly data_dir: string;
   /** The epoch must end because of `error`. */
@@ -121,8 +113,6 @@ export class DirectoryCapture {
   #recompared_bytes = 0;
   #rest_end_ms = -Infinity;
   #is_stopped = false;
-  /** Whether `check` has prevented the last cut, so that a pause would reduce no backlog. */
-  #is_skipping = false;
   /** When the last cut was requested, if it had no output to cover and found nothing. */
   #idle_ms = -Infinity;
   /** Whether the last poll only staged data, so that its chunks neither commit nor release output. */
@@ -166,13 +156,10 @@ export class DirectoryCapture {
    * undefined if the epoch has ended.
    */
   async poll(): Promise<number | 'blocked' | undefined> {
-    const { control, hasOutput, hasLeft, whyHeld, check, onLost, log } = this.#options;
+    const { control, hasOutput, hasLeft, whyHeld, onLost, log } = this.#options;
     try {
       this.#sweep ??= this.#options.attachments.releaseAll();
       await this.#sweep;
-      const finding = check && (await check());
-      this.#is_skipping = finding !== undefined;
-      if (finding !== undefined) return await this.#skipCut(finding);
       const held = await whyHeld();
       const now_ms = performance.now();
       const is_quiet = held === undefined && this.#suspended_pids === undefined && !hasOutput();
@@ -187,7 +174,6 @@ export class DirectoryCapture {
         is_held: held !== undefined,
         is_final: hasLeft(),
         namespace_pid: this.#options.program.namespace_pid,
-        format: this.#options.format(),
         window_bytes: this.#window.bytes,
       };
       const cut = await control.request('cut', request);
@@ -216,19 +202,6 @@ export class DirectoryCapture {
     this.#setSuspended(needs_pause && (this.is_partial || chunks.length > 0));
     this.#note(cut, held);
     return outcome === 'blocked' && chunks.length === 0 ? 'blocked' : chunks.length;
-  }
-
-  async #skipCut(finding: Blocked | 'empty'): Promise<0 | 'blocked' | undefined> {
-    const reason = finding === 'empty' ? undefined : finding.reason;
-    this.#chunks = [];
-    this.#idle_ms = -Infinity;
-    this.is_partial = false;
-    this.#setSuspended(false);
-    if (reason === undefined) this.#note({ outcome: 'complete', chunks: [], needs_pause: false }, undefined);
-    else this.#block(reason, true, performance.now());
-    if (finding !== 'empty') await pause(BLOCKED_POLL_MS);
-    if (this.#is_stopped) return undefined;
-    return finding === 'empty' ? 0 : 'blocked';
   }
 
   #note({ outcome, chunks, reason = '', recompared_bytes }: Cut, held: string | undefined): void {
@@ -275,7 +248,7 @@ export class DirectoryCapture {
    * Pauses a program that writes faster than the log accepts data, until the result of the next poll (D6).
    */
   throttle(): void {
-    if (!this.#is_stopped && !this.#is_skipping) this.#setSuspended(true);
+    if (!this.#is_stopped) this.#setSuspended(true);
   }
 
   #setSuspended(is_suspended: boolean): void {

@@ -3,14 +3,12 @@
  * that it must execute, in order. The state machine is safe only if each event means exactly what is stated
  * here.
  */
-import type { EntryFormat, Epochs } from '../common/log-entries.js';
+import type { Epochs } from '../common/log-entries.js';
 
 /** A member that can be promoted. Its session changes when it restarts. */
 export interface Member {
   readonly node: number;
   readonly session: number;
-  /** The format of an epoch in which it is promoted. If absent, that follows from the contents of the log. */
-  readonly entry_format?: Extract<EntryFormat, 'tree'>;
   /** On the target of a `move`: the reason is a fault of this node, and not a request or a shutdown. */
   readonly is_failover?: true;
 }
@@ -53,8 +51,8 @@ export type ProgramEvent =
   /** Such a request got no response. It may have taken effect, or may do so later. */
   | { readonly type: 'failed'; readonly request_id: number }
   /**
-   * Switch over to `to` with all commits, without waiting for a failover timeout. If `to` is this node and
-   * has no `entry_format`, the program stops in the same way and no node is promoted. With `is_shutdown`,
+   * Switch over to `to` with all commits, without waiting for a failover timeout. If `to` is this node,
+   * the program stops in the same way and no node is promoted. With `is_shutdown`,
    * this node stops without a successor, and need not finish a preparation or the first copy (`isAbandoned`).
    */
   | { readonly type: 'move'; readonly to: Member; readonly is_shutdown?: boolean }
@@ -63,12 +61,6 @@ export type ProgramEvent =
    * unreplicated commits, and promote `to`, which may be this node. This does not count as a failure.
    */
   | { readonly type: 'crash'; readonly to: Member }
-  /**
-   * This node was promoted in an epoch for changesets, which it cannot write. Promote it again, for a tree.
-   */
-  | { readonly type: 'convert' }
-  /** Stop the running program and start it again in the same epoch. This does not count as a failure. */
-  | { readonly type: 'restart' }
   /** The program's commits can no longer be determined, for example after a read error. */
   | { readonly type: 'lost-track' }
   /** The program and its whole process group have exited. Occurs once per `start`, even a failed one. */

@@ -31,12 +31,6 @@ export const DEFAULT_GRACE_MS = 5_000;
 /** The limit of the doubled grace period. */
 const MAX_GRACE_MS = 60_000;
 
-/**
- * The source of a migration may stall this much longer. The copy loads it heavily, the service is paused
- * anyway, and a failover would discard all progress.
- */
-const MIGRATION_GRACE_MS = 10_000;
-
 /** The share of the time without a stall that is subtracted from the sum. */
 export const DECAY = 0.1;
 
@@ -50,7 +44,7 @@ const OVERSHOOT_MS = 100;
  * A verdict without a promotion for this long shows that the others could not continue after all, as when a
  * pair has lost its tiebreaker too. If the primary then returns, it is the quickest way back to service.
  */
-const FUTILE_VERDICT_MS = 2_000;
+export const FUTILE_VERDICT_MS = 2_000;
 
 /** A longer gap between two polls is a pause of this process, which shows nothing about the primary. */
 export const MAX_POLL_MS = 1_000;
@@ -239,9 +233,8 @@ export class PrimaryMonitor {
     if (sample.epochs.epoch !== this.#epoch) this.#beginEpoch(sample.epochs.epoch);
     const primary = sample.voters.find(({ node }) => node === sample.epochs.node);
     const health = primaryHealth(sample, this.#times);
-    const limit_ms = this.grace_ms + (primary?.report?.directory === 'copying' ? MIGRATION_GRACE_MS : 0);
-    // The limit falls once the program serves or a migration ends. Stalls that it has excused must stay
-    // excused.
+    const limit_ms = this.grace_ms;
+    // The limit falls once the program serves. Stalls that it has excused must stay excused.
     if (limit_ms < this.#limit_ms) this.#stalled_ms *= limit_ms / this.#limit_ms;
     this.#limit_ms = limit_ms;
     if (this.verdict === undefined) this.#retained_ms = now_ms;

@@ -30,14 +30,7 @@
  *
  * Timers decide only when to fail over or retry. No invariant depends on them.
  */
-import {
-  contentsOf,
-  databasesIn,
-  formatPromotion,
-  parseResponse,
-  type Epochs,
-} from '../common/log-entries.js';
-import { inheritedEntryFormat } from '../legacy/entry-format.js';
+import { contentsOf, formatPromotion, parseResponse, type Epochs } from '../common/log-entries.js';
 import {
   CAPTURES_PER_EPOCH_CHECK,
   hasBufferedOutput,
@@ -130,16 +123,6 @@ function handle(state: ProgramState, out: ProgramEffect[], event: ProgramEvent):
       return;
     case 'crash':
       return crash(state, out, event.to);
-    case 'convert':
-      if (primary?.stage === 'preparing' && state.promotion === undefined) {
-        promote(state, out, { node: state.node, session: state.session, entry_format: 'tree' });
-      }
-      return;
-    case 'restart':
-      if (primary?.stage !== 'running') return;
-      primary.stage = 'restarting';
-      out.push({ type: 'stop' });
-      return;
     case 'answered':
       return onResponse(state, out, event);
     case 'failed':
@@ -256,16 +239,13 @@ function promoteBest(state: ProgramState, out: ProgramEffect[]): void {
 
 function promote(state: ProgramState, out: ProgramEffect[], member: Member): void {
   const { node, session } = member;
-  const entry_format = member.entry_format ?? inheritedEntryFormat(state.epochs);
   const epoch = state.epochs.epoch + 1;
-  // The first epoch fixes the number of databases.
-  const files = epoch === 1 ? state.files : state.epochs.files;
   const request_id = newRequestId(state);
   state.promotion = { request_id, epoch, node, session };
   out.push({
     type: 'promote',
     request_id,
-    text: formatPromotion({ epoch, node, session, files, entry_format }),
+    text: formatPromotion({ epoch, node, session }),
   });
 }
 
@@ -325,10 +305,8 @@ function onCaptureResult(state: ProgramState, out: ProgramEffect[], captured: Ca
   const { target } = primary;
   const is_finished = isFinalCapture(cycle, captured) && primary.cycle === undefined;
   if (!is_finished || target === undefined || state.promotion !== undefined) return;
-  // A migration promotes this node again, and names the format to distinguish that from a shutdown.
-  const has_successor = target.node !== state.node || target.entry_format !== undefined;
-  if (has_successor) promote(state, out, target);
-  else endEpoch(state, out);
+  if (target.node === state.node) endEpoch(state, out);
+  else promote(state, out, target);
 }
 
 function startProgram(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
@@ -350,8 +328,8 @@ function startProgram(state: ProgramState, out: ProgramEffect[], primary: Primar
 function onEnded(state: ProgramState, out: ProgramEffect[]): void {
   const { primary } = state;
   state.program = 'none';
-  if (primary?.stage === 'running') countFailure(state, out);
-  else if (primary?.stage !== 'restarting') return;
+  if (primary?.stage !== 'running') return;
+  countFailure(state, out);
   primary.stage = 'confirming';
 }
 
@@ -367,12 +345,7 @@ export function isLeaving({ primary }: ProgramState): boolean {
 
 /** Whether another node should be preferred as the primary. */
 export function isFailing(state: ProgramState): boolean {
-  return state.is_unprepared || hasFailed(state) || hasOtherFiles(state);
-}
-
-/** Whether this node was started with a different number of databases than the log has. */
-export function hasOtherFiles({ epochs, files }: ProgramState): boolean {
-  return (databasesIn(epochs) ?? files) !== files;
+  return state.is_unprepared || hasFailed(state);
 }
 
 /** Whether the program has failed here so often that restarts are delayed. */

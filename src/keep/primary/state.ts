@@ -33,8 +33,6 @@ type Stage =
   /** Confirming that the epoch is current and the files are fully replicated. The program starts next. */
   | 'confirming'
   | 'running'
-  /** The program is stopping, to be started again in this epoch. */
-  | 'restarting'
   /** The program has failed repeatedly, and waits for the `backoff` timer. */
   | 'resting'
   /** The program is stopping for a switchover. */
@@ -113,8 +111,6 @@ export interface ReplicationCycle {
 
 export interface ProgramState {
   readonly node: number;
-  /** The number of databases configured on this node. */
-  readonly files: number;
   readonly pause_after_ms: number;
   session: number;
   /** The epoch state of the local replica. */
@@ -144,13 +140,9 @@ export interface ProgramState {
   awaits_failover: boolean;
 }
 
-export function newProgramState(
-  node: number,
-  { files = 1, pause_after_ms = PAUSE_AFTER_MS } = {},
-): ProgramState {
+export function newProgramState(node: number, { pause_after_ms = PAUSE_AFTER_MS } = {}): ProgramState {
   return {
     node,
-    files,
     pause_after_ms,
     session: 0,
     epochs: NO_EPOCH,

@@ -32,7 +32,7 @@
 import type { IncomingMessage } from 'node:http';
 import { createServer, type Server, type Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
-import { DEFAULT_RETRY, RETRY_RISK, type RetryPolicy } from '../../cluster/program/proxy-retry.js';
+import { DEFAULT_RETRY, type RetryPolicy } from '../../cluster/program/proxy-retry.js';
 import { limitedLog, type Log } from '../../common/logging.js';
 import { formatAddress, type Address } from '../../core/types/address.js';
 import { isLoopback } from '../../net/common/hosts.js';
@@ -186,8 +186,7 @@ export class ProgramProxy {
 
   /** Rejects with a `ListenError` if an address is unavailable. */
   async open(): Promise<void> {
-    const { listen, modes, retry, log } = this.#options;
-    for (const [front, address] of listen.entries()) {
+    for (const [front, address] of this.#options.listen.entries()) {
       const server = createServer({ ...SOCKET_OPTIONS, pauseOnConnect: true }, (socket) =>
         this.#accept(socket, front),
       );
@@ -198,16 +197,6 @@ export class ProgramProxy {
         server.listen({ host: address.address, port: Number(address.port) }, resolve);
       });
     }
-    if (retry === undefined && modes.includes('http')) {
-      log('warn', 'keep-proxy-retry', `--front-retry is not set, so ${RETRY_RISK}`);
-    }
-    const exposed = listen.filter((address, front) => modes[front] === undefined && !isLoopback(address));
-    if (exposed.length === 0) return;
-    const text =
-      `the program sees all clients of ${exposed.map(formatAddress).join(', ')} as localhost: ` +
-      'they share its rate limits and any access that it grants to localhost. ' +
-      'Use --front-mode http, proxy-v1 or proxy-v2, or confirm this with --front-mode tcp';
-    log('warn', 'keep-proxy-address', text);
   }
 
   /**
@@ -266,9 +255,7 @@ export class ProgramProxy {
     const is_recent = performance.now() - this.#router.tunnel_open_ms < TUNNEL_GRACE_MS;
     if (upstream === undefined || (is_recent && this.is_holding)) return undefined;
     const address = formatAddress(upstream.address);
-    return upstream.type === 'tunnel'
-      ? `cannot forward clients to the primary at ${address}. If that node is running, allow TCP connections to its port`
-      : `cannot connect to the primary's proxy at ${address}. Give --front an address that other nodes can reach, such as 0.0.0.0`;
+    return `cannot forward clients to the primary at ${address}. If that node is running, allow TCP connections to its port`;
   }
 
   /** Called periodically. `has_primary`: whether a reachable member runs the program. */

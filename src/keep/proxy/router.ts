@@ -7,7 +7,6 @@
  * - `here`: this node is the primary. The router connects to the program's local port.
  * - `tunnel`: another node is. The router opens a stream in its one tunnel to that node (`tunnel.ts`), whose
  *   router then runs `connectLocal`.
- * - `there`: another node is, and does not support tunnels. The router connects to its proxy port.
  * - Undefined: no primary accepts connections.
  *
  * Normally the first attempt of `connect` succeeds. If the primary of epoch 4 has crashed, `connect` repeats
@@ -33,7 +32,6 @@ import { formatMappings, matchMappings, type PortMapping } from '../../cluster/p
 import type { Log } from '../../common/logging.js';
 import type { Address } from '../../core/types/address.js';
 import { isRunning } from '../../process/processes.js';
-import { warnOfPlaintextForwarding } from '../legacy/direct-forwarding.js';
 import type { Channel } from './channel.js';
 import { DIAL_TIMEOUT_MS } from './dial.js';
 import { Drain } from './drain.js';
@@ -60,11 +58,10 @@ export const PROXY_MODES = ['tcp', 'http', 'proxy-v1', 'proxy-v2'] as const;
 export type ProxyMode = (typeof PROXY_MODES)[number];
 
 /**
- * The destination of new connections: the local program (`here`), the node port of the primary (`tunnel`), or
- * the proxy port of a primary that does not support tunnels (`there`, see `legacy/direct-forwarding.ts`).
+ * The destination of new connections: the local program (`here`), or the node port of the primary (`tunnel`).
  */
 export interface Upstream {
-  readonly type: 'here' | 'tunnel' | 'there';
+  readonly type: 'here' | 'tunnel';
   readonly epoch: number;
   readonly address: Address;
 }
@@ -119,9 +116,8 @@ export class Router {
   readonly #options: RouterOptions;
   /** By front. */
   readonly #dials: (DialState | undefined)[] = [];
-  /** The connections to the local program, and to the proxy port of the primary of `#epoch`. */
+  /** The connections to the local program. */
   readonly #local = new Set<SocketChannel>();
-  readonly #direct = new Set<Channel>();
   /** The latest epoch that has had an upstream. */
   #epoch = 0;
   #tunnel: TunnelClient | undefined;
@@ -164,24 +160,15 @@ export class Router {
 
   /** The primary, if this node cannot connect to it. */
   get unreached(): Upstream | undefined {
-    return this.#options.fronts
-      .map((_, front) => this.#options.upstream(front))
-      .find((upstream, front) => {
-        if (upstream?.type === 'tunnel') return this.#has_tunnel_failed && this.#tunnel?.is_open !== true;
-        const dial = this.#dials[front];
-        return upstream?.type === 'there' && !(dial?.epoch === upstream.epoch && dial.is_reachable);
-      });
+    const upstream = this.#options.upstream(0);
+    const has_failed = this.#has_tunnel_failed && this.#tunnel?.is_open !== true;
+    return upstream?.type === 'tunnel' && has_failed ? upstream : undefined;
   }
 
   /** Called periodically. Tests the route to a new primary, and drops the connections to an earlier one. */
   poll(): void {
-    for (const front of this.#options.fronts.keys()) {
-      const upstream = this.#upstream(front);
-      if (upstream?.type === 'tunnel') this.#tunnelTo(upstream);
-      else if (upstream?.type === 'there' && this.#dials[front]?.is_reachable !== true) {
-        void this.#dial(front, upstream).then((channel) => channel?.reset());
-      }
-    }
+    const upstream = this.#upstream(0);
+    if (upstream?.type === 'tunnel') this.#tunnelTo(upstream);
   }
 
   /** Resets the connections to the local program. Output that the gate has released is still delivered. */
@@ -244,10 +231,8 @@ export class Router {
       const channel = await tunnel.open({ front: target, epoch, is_http, client });
       return channel && { channel, epoch, drain: tunnel.drain };
     }
-    const channel = await (type === 'here'
-      ? this.connectLocal(front, epoch, client)
-      : this.#dial(front, upstream));
-    return channel && { channel, epoch, drain: type === 'here' ? this.local_drain : new Drain() };
+    const channel = await this.connectLocal(front, epoch, client);
+    return channel && { channel, epoch, drain: this.local_drain };
   }
 
   #frontOnPrimary(front: number, { mappings }: TunnelClient): number | undefined {
@@ -271,9 +256,6 @@ export class Router {
     if (upstream.epoch === this.#epoch) return upstream;
     this.#epoch = upstream.epoch;
     this.#dropRemote();
-    if (upstream.type === 'there') {
-      warnOfPlaintextForwarding(upstream.address, this.#options.peers()?.has_key === true, this.#options.log);
-    }
     return upstream;
   }
 
@@ -287,7 +269,6 @@ export class Router {
     this.#dials.length = 0;
     this.has_local_dial_failed = false;
     tunnel?.close();
-    for (const channel of [...this.#direct]) channel.drop();
   }
 
   /** Returns the open tunnel to the primary. If there is none, starts to open one. */
@@ -308,11 +289,11 @@ export class Router {
   }
 
   /**
-   * While the upstream is unreachable, only one attempt runs at a time. Thousands of clients may be waiting
+   * While the program is unreachable, only one attempt runs at a time. Thousands of clients may be waiting
    * after a failover.
    */
   async #dial(front: number, upstream: Upstream): Promise<Channel | undefined> {
-    const { type, epoch, address } = upstream;
+    const { epoch, address } = upstream;
     this.#dials[front] ??= {
       epoch,
       is_reachable: false,
@@ -328,14 +309,13 @@ export class Router {
       pid !== undefined &&
       isRunning(pid) &&
       (this.#isCurrent(front, upstream) || this.#isPaused(front, epoch));
-    const gate = type === 'here' ? this.#gateFor(front, isServing, () => channel.abort()) : undefined;
+    const gate = this.#gateFor(front, isServing, () => channel.abort());
     let pid: number | undefined = undefined;
     const { channel, connected } = SocketChannel.connect(address, state.timeout_ms, gate);
-    const channels = type === 'here' ? this.#local : this.#direct;
-    channels.add(channel);
-    channel.onClosed(() => channels.delete(channel));
+    this.#local.add(channel);
+    channel.onClosed(() => this.#local.delete(channel));
     const is_connected = await connected;
-    if (type === 'here' && epoch === this.#epoch) this.has_local_dial_failed = !is_connected;
+    if (epoch === this.#epoch) this.has_local_dial_failed = !is_connected;
     state.is_reachable = is_connected && this.#isCurrent(front, upstream);
     pid = this.#options.listenerOf(front);
     if (state.is_reachable) return channel;

@@ -246,14 +246,10 @@ abstract class Tunnel {
   /** `reads` at the last liveness check, and the consecutive checks that found it unchanged. */
   #checked_reads = 0;
   #silent_checks = 0;
-  /** A peer ignores unknown frames, so its silence is a failure only if it has sent Ping or Pong before. */
-  #supports_ping = false;
   #onProbeSuccess: (() => void) | undefined;
   /** The number of the last numbered Ping, and when each that still awaits its Pong was sent. */
   #last_ping = 0;
   readonly #pings_ms = new Map<number, number>();
-  /** Releases up to 0.8.0 send no numbers, and omit Pongs whenever they have other output. */
-  #numbers_pongs = false;
   #has_queued_pong = false;
   /** Whether the tunnel was closed because nothing arrived. */
   has_stalled = false;
@@ -289,7 +285,7 @@ abstract class Tunnel {
   /** How long the oldest Ping has been waiting for its Pong; 0 without clients, or if that proves nothing. */
   get delay_ms(): number {
     const [sent_ms] = this.#pings_ms.values();
-    if (sent_ms === undefined || this.#streams.size === 0 || !this.#numbers_pongs) return 0;
+    if (sent_ms === undefined || this.#streams.size === 0) return 0;
     return performance.now() - sent_ms;
   }
 
@@ -314,7 +310,7 @@ abstract class Tunnel {
    */
   checkLiveness(): void {
     if (this.is_closed) return this.close();
-    const expects_input = this.#supports_ping && this.#streams.size > 0;
+    const expects_input = this.#streams.size > 0;
     const is_silent = expects_input && this.reads === this.#checked_reads;
     this.#checked_reads = this.reads;
     this.#silent_checks = is_silent ? this.#silent_checks + 1 : 0;
@@ -337,9 +333,8 @@ abstract class Tunnel {
     this.send(Frame.Pong, number, undefined, () => (this.#has_queued_pong = false));
   }
 
-  /** A Pong covers all Pings up to its number. Releases up to 0.8.0 always send 0, which covers all. */
+  /** A Pong covers all Pings up to its number. The Pong of a probe has 0, which covers all. */
   #onPong(number: number): void {
-    this.#numbers_pongs ||= number > 0;
     for (const ping of this.#pings_ms.keys()) if (number === 0 || ping <= number) this.#pings_ms.delete(ping);
     this.#onProbeSuccess?.();
     this.#onProbeSuccess = undefined;
@@ -432,7 +427,6 @@ abstract class Tunnel {
 
   #onFrame(type: number, id: number, payload: Buffer): void {
     this.#onStreamFrame(type, id, payload);
-    if (type === Frame.Ping || type === Frame.Pong) this.#supports_ping = true;
     if (type === Frame.Ping) this.#onPing(id);
     if (type === Frame.Pong) this.#onPong(id);
     this.onControl(type, id, payload);

@@ -12,10 +12,8 @@ import type { LogCode } from '../../common/log-codes.js';
 import type { Log, LogLevel } from '../../common/logging.js';
 import type { Cut, CutRequest } from '../capture/capture.js';
 import type { PathAlias } from '../fs/aliases.js';
-import type { DatabaseState, FilterSettings } from '../databases/database-filter.js';
-import type { DatabaseFiles } from '../sqlite/committed-state.js';
 
-interface CommonSettings {
+export interface DirectorySettings {
   /** The directory with links resolved, and the node's state directory for it. */
   readonly path: string;
   readonly state_path: string;
@@ -23,32 +21,16 @@ interface CommonSettings {
   readonly configured_path: string;
   /** The program's other paths to the files. Only a promotion needs them. */
   readonly aliases?: readonly PathAlias[] | undefined;
-  /** The databases that `--keep` names, as absolute paths with links resolved. */
-  readonly databases: readonly string[];
   /** Whether the marker in the state directory refers to a part of the log that this node has. */
   readonly is_own: boolean;
   readonly journal: string;
   readonly entry: number;
-}
-
-/** The settings of `--keep DIR`. */
-export interface WholeDirectorySettings extends CommonSettings {
-  readonly filter?: undefined;
   readonly ignore: readonly string[];
   /** Relative paths that belong to the node, such as its data directory. */
   readonly private_paths: readonly string[];
   /** The one of them that is the node's data directory, if that is inside the directory. */
   readonly own_path?: string | undefined;
-  /** Whether `--keep-adopt` was given. */
-  readonly has_adopt_flag?: boolean;
 }
-
-/** The settings of `--keep FILE`. The state directory takes the place of the directory. */
-export interface DatabasesSettings extends CommonSettings {
-  readonly filter: FilterSettings;
-}
-
-export type DirectorySettings = WholeDirectorySettings | DatabasesSettings;
 
 export interface DirectoryStatus {
   readonly files: number;
@@ -76,25 +58,6 @@ export interface Methods {
   follow(request: DirectorySettings): Promise<true>;
   /** Brings the directory up to date and starts to capture it. False if the replica is in another epoch. */
   promote(request: DirectorySettings & { readonly epoch: number }): Promise<boolean>;
-  /**
-   * Brings the databases up to date, before a directory that contains them is promoted. Returns as `promote`.
-   */
-  restore(request: DirectorySettings & { readonly epoch: number }): Promise<boolean>;
-  /**
-   * See `DatabaseFilter.inspect`. No cut is taken until a database exists, so this also checks the program's
-   * own mounts.
-   */
-  inspect(request: {
-    readonly pin: readonly number[];
-    readonly namespace_pid?: number | undefined;
-  }): Promise<DatabaseState[]>;
-  /**
-   * Returns the store's files of each database of `--keep FILE`. Slow, because it completes their lazy
-   * copies.
-   */
-  storedFiles(request: object): Promise<(DatabaseFiles | null)[]>;
-  /** Returns the `PinnedDatabase.verified_stamp` of each database of `--keep FILE`. */
-  verifiedStamps(request: object): Promise<(string | null)[]>;
   cut(request: CutRequest): Promise<Cut>;
   /** Reports whether the program is paused because the log has not confirmed its epoch. */
   pause(request: { readonly is_paused: boolean }): Promise<true>;

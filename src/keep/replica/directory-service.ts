@@ -10,8 +10,6 @@
  * fill the store. When a session ends, the files that are proven equal are remembered for the next one as the
  * known files.
  *
- * The differences between `--keep DIR` and `--keep FILE` are in the session's `SessionMode`.
- *
  * Invariants:
  *
  * - If a session had a scheduler, the capture starts only after the files equal the store, and while the
@@ -22,24 +20,22 @@
  * - The directory marker lets a later checkout discard the files that changed while they were watched. It
  *   must not cover a file that may be the user's only copy, such as any file before the first commit.
  */
-import { mkdirSync, statSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { mkdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { CopyProgress } from '../../cluster/program/program-status.js';
-import { describeError, hasCode, isDiskError } from '../../common/errors.js';
-import { pathExists } from '../../common/file-io.js';
+import { describeError, hasCode } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { assertInvariant } from '../../core/state/invariants.js';
 import { KeepError } from '../common/errors.js';
 import { runSliced, type Work } from '../common/work.js';
 import { Capture, type Cut, type CutRequest } from '../capture/capture.js';
-import type { DatabaseFilter, DatabaseState } from '../databases/database-filter.js';
 import { Displaced } from '../checkout/displaced.js';
 import { FileUsers } from '../checkout/file-users.js';
-import { commonAbilities, NO_ABILITIES, testFileSystem, type Abilities } from '../fs/file-system.js';
+import { NO_ABILITIES, testFileSystem, type Abilities } from '../fs/file-system.js';
 import { CheckoutScheduler } from '../checkout/scheduler.js';
 import { Owners } from '../fs/owners.js';
-import { ctimeOf, stampOf, toBytePath } from '../fs/paths.js';
+import { ctimeOf, isWithin, stampOf, toBytePath } from '../fs/paths.js';
 import { ProgramProcesses } from '../capture/program-processes.js';
 import { reclaimSpace } from './reclaim-space.js';
 import {
@@ -50,17 +46,19 @@ import {
   saveKnownFiles,
   type KnownFiles,
 } from '../fs/state-directory.js';
-import type { LocalFile, Tree } from '../fs/tree.js';
-import { isLegacyMarker, logAdoptionComplete } from '../legacy/missed-writes.js';
+import { Tree, type LocalFile } from '../fs/tree.js';
+import { isLegacyMarker } from '../legacy/directory-marker.js';
+import { databaseCount } from '../legacy/database-layout.js';
 import { DamagedReplicaError } from '../store/contents.js';
-import { storedFiles } from '../store/database-layout.js';
 import type { Commit, Store } from '../store/store.js';
 import type { DirectorySettings, DirectoryStatus, Methods, Notice } from './control.js';
 import type { Replica, ReplicaListener } from './replica.js';
 import { MIXED } from '../fs/compare.js';
-import { outerStatePath } from '../common/reserved-names.js';
 import { MarkerWriter, readDirectoryMarker } from '../fs/directory-marker.js';
-import { modeOf, type CheckoutParts, type SessionMode } from './session-mode.js';
+import { Checkout, type CheckoutOptions } from '../checkout/checkout.js';
+import { WORK } from '../common/reserved-names.js';
+import { IgnoreRules } from '../fs/ignore.js';
+import { ROOT } from '../store/inode-table.js';
 
 export interface DirectoryServiceOptions {
   readonly replica: Replica;
@@ -73,7 +71,6 @@ export interface DirectoryServiceOptions {
 /** The use of the directory, first by a scheduler and after a promotion by a capture. */
 interface Session {
   readonly settings: DirectorySettings;
-  readonly mode: SessionMode;
   readonly tree: Tree;
   readonly marker: MarkerWriter;
   readonly displaced: Displaced;
@@ -98,14 +95,11 @@ interface Primary {
   readonly name: 'primary';
   readonly epoch: number;
   readonly capture: Capture;
-  readonly filter: DatabaseFilter | undefined;
   readonly processes: ProgramProcesses;
   /** The number of chunks handed to the node. */
   chunks: number;
   /** When the last complete cut was requested, in Unix time. */
   complete_ms: number;
-  /** Whether the log has yet to accept the local files that replace the store's (`mayReplaceStore`). */
-  is_replacing_store: boolean;
   /** The events since the last cut. */
   events: number;
   /** Whether the node may skip its polls until it is notified of an event. */
@@ -151,8 +145,6 @@ export class DirectoryService implements Methods, ReplicaListener {
   #ended: Session | undefined;
   /** The proven files of the last session. */
   #known: KnownFiles = new Map();
-  /** Whether those are databases, which a directory that contains them can reuse. */
-  #has_known_databases = false;
   /** See `Tree.unflushable`. All sessions share it. */
   readonly #unflushable = new Set<string>();
   #promotions = 0;
@@ -176,15 +168,15 @@ export class DirectoryService implements Methods, ReplicaListener {
     this.#onApplied?.();
   }
 
-  #followCommit({ mode, tree }: Session, scheduler: CheckoutScheduler, commit: Commit): void {
-    if (commit.has_settings) tree.ignore = mode.rulesOf(this.#options.replica.store.ignore) ?? tree.ignore;
+  #followCommit({ settings, tree }: Session, scheduler: CheckoutScheduler, commit: Commit): void {
+    if (commit.has_settings) tree.ignore = rulesOf(settings, this.#options.replica.store.ignore);
     scheduler.onCommit(commit);
   }
 
-  #isOver({ role, mode }: Session): boolean {
+  #isOver({ role }: Session): boolean {
     switch (role.name) {
       case 'replica':
-        return !mode.canCheckOut();
+        return !this.#is_in_store;
       case 'source':
         return false;
       case 'primary':
@@ -192,8 +184,9 @@ export class DirectoryService implements Methods, ReplicaListener {
     }
   }
 
-  #modeOf(settings: DirectorySettings): SessionMode {
-    return modeOf(settings, this.#options.replica, this.#log);
+  /** Whether the store has the directory. Until then, the local files may be the user's only copy. */
+  get #is_in_store(): boolean {
+    return hasDirectory(this.#options.replica.store);
   }
 
   onReload(): void {
@@ -231,8 +224,7 @@ export class DirectoryService implements Methods, ReplicaListener {
 
   follow(settings: DirectorySettings): Promise<true> {
     return new Promise((resolve) => {
-      const mode = this.#modeOf(settings);
-      if (mode.isInStore()) this.#open(settings, mode);
+      if (this.#is_in_store) this.#open(settings);
       resolve(true);
     });
   }
@@ -243,19 +235,19 @@ export class DirectoryService implements Methods, ReplicaListener {
   }
 
   /** Returns a session that follows the store, or one with an empty tree whose files the store is to get. */
-  #open(settings: DirectorySettings, mode: SessionMode, is_promotion = false): Session {
+  #open(settings: DirectorySettings): Session {
     const present = this.#session;
     // A promotion that has failed leaves its scheduler stopped.
     const is_following = present !== undefined && schedulerOf(present)?.is_stopped === false;
-    if (is_following && isInPlace(present, settings, mode)) return present;
+    if (is_following && isInPlace(present, settings)) return present;
     this.#close();
     this.#ended = undefined;
     this.#options.replica.finish();
     mkdirSync(settings.path, { recursive: true });
-    const tree = mode.createTree();
+    const tree = new Tree(toBytePath(settings.path), rulesOf(settings, this.#options.replica.store.ignore));
     tree.unflushable = this.#unflushable;
     try {
-      this.#session = this.#newSession(settings, mode, tree, is_promotion);
+      this.#session = this.#newSession(settings, tree);
       return this.#session;
     } catch (error) {
       // The node retries every second, and a user has few inotify queues.
@@ -264,10 +256,9 @@ export class DirectoryService implements Methods, ReplicaListener {
     }
   }
 
-  #newSession(settings: DirectorySettings, mode: SessionMode, tree: Tree, is_promotion: boolean): Session {
+  #newSession(settings: DirectorySettings, tree: Tree): Session {
     const { state_path, journal, entry } = settings;
     const last = readDirectoryMarker(state_path);
-    const is_replacing = is_promotion && mode.replacesStore(tree, last);
     // The saved state allows files to be reused or discarded unread, so it is dropped unless it can be
     // trusted.
     const is_own = settings.is_own && !isLegacyMarker(last);
@@ -275,45 +266,35 @@ export class DirectoryService implements Methods, ReplicaListener {
     const found = readDirectoryMarker(state_path);
     const earlier = found?.top === tree.identity ? found : undefined;
     const marker = new MarkerWriter(state_path, tree, { journal, entry }, earlier);
-    const known = is_own || this.#has_known_databases ? this.#known : new Map<string, string>();
+    const known = is_own ? this.#known : new Map<string, string>();
     this.#known = new Map();
-    this.#has_known_databases = mode.has_only_databases;
     if (is_own) loadKnownFiles(known, state_path);
     const displaced = new Displaced(state_path, tree, earlier, this.#log);
-    const users = this.#newUsers(settings, mode, tree);
-    const owners = new Owners(this.#options.replica.store.table, tree.path, this.#log);
-    const parts = { tree, marker, displaced, users, owners };
-    const role: Role =
-      is_replacing || !mode.canCheckOut()
-        ? { name: 'source' }
-        : { name: 'replica', scheduler: this.#newScheduler(settings, mode, { ...parts, known }) };
-    const unsaved = { saved_ms: 0, flushed_ms: 0, is_unsaved: true, saving: undefined };
-    return { settings, mode, role, ...parts, ...unsaved };
-  }
-
-  /**
-   * The databases of `--keep FILE` may be on several file systems, and may have retired files before a
-   * migration.
-   */
-  #newUsers({ state_path, databases }: DirectorySettings, mode: SessionMode, tree: Tree): FileUsers {
-    return new FileUsers({
+    const users = new FileUsers({
       tree,
-      state_paths: [state_path, ...databases.map(outerStatePath)],
-      test_paths: mode.test_paths,
-      isReplicated: (path) => mode.isReplicated(tree, path),
+      state_path,
+      isReplicated: (path) => isReplicated(tree, path),
       log: this.#log,
     });
+    const owners = new Owners(this.#options.replica.store.table, tree.path, this.#log);
+    const parts = { tree, marker, displaced, users, owners };
+    const role: Role = this.#is_in_store
+      ? { name: 'replica', scheduler: this.#newScheduler(settings, { ...parts, known }) }
+      : { name: 'source' };
+    const unsaved = { saved_ms: 0, flushed_ms: 0, is_unsaved: true, saving: undefined };
+    return { settings, role, ...parts, ...unsaved };
   }
 
   #newScheduler(
     settings: DirectorySettings,
-    mode: SessionMode,
-    parts: Omit<CheckoutParts, 'store' | 'log'>,
+    parts: Omit<CheckoutOptions, 'work_path' | 'store' | 'log'> & { readonly marker: MarkerWriter },
   ): CheckoutScheduler {
     const { replica, onDamaged } = this.#options;
+    const work_path = toBytePath(join(settings.state_path, WORK));
     return new CheckoutScheduler({
       ...parts,
-      checkout: mode.createCheckout({ ...parts, store: replica.store, log: this.#log }),
+      checkout: new Checkout({ ...parts, work_path, store: replica.store, log: this.#log }),
+      finishEntry: () => replica.finish(),
       onDamaged,
       onFull: () => reclaimSpace(settings, replica.store.table, true, this.#log),
     });
@@ -322,23 +303,20 @@ export class DirectoryService implements Methods, ReplicaListener {
   /**
    * Returns a session whose files are ready for the program, or undefined if the replica has left the epoch.
    */
-  async #checkOut(
-    settings: DirectorySettings & { readonly epoch: number },
-    mode: SessionMode,
-  ): Promise<Session | undefined> {
+  async #checkOut(settings: DirectorySettings & { readonly epoch: number }): Promise<Session | undefined> {
     const { replica } = this.#options;
     const end_ms = performance.now() + CLOSE_MS;
     while (replica.epochs.epoch === settings.epoch) {
-      const session = this.#open(settings, mode, true);
+      const session = this.#open(settings);
       const scheduler = schedulerOf(session);
-      const obstacle = scheduler === undefined ? mode.whyNotSource() : mode.whyHidden();
+      const obstacle = scheduler === undefined ? whyNotSource(replica) : whyHidden(replica.store, settings);
       if (obstacle !== undefined) throw new Error(obstacle);
       session.displaced.is_promoting = true;
       try {
         if (scheduler !== undefined) await this.#prepare();
         if (replica.epochs.epoch !== settings.epoch || session !== this.#session || primaryOf(session)) break;
         session.users.requireLocks();
-        scheduler?.checkout.restrict(mode.file_modes);
+        scheduler?.checkout.restrict();
         scheduler?.stop();
         return session;
       } catch (error) {
@@ -354,47 +332,32 @@ export class DirectoryService implements Methods, ReplicaListener {
     return undefined;
   }
 
-  async restore(settings: DirectorySettings & { readonly epoch: number }): Promise<boolean> {
-    const session = await this.#checkOut(settings, this.#modeOf(settings));
-    if (session === undefined || session !== this.#session) return false;
-    this.#close();
-    return true;
-  }
-
   async promote(settings: DirectorySettings & { readonly epoch: number }): Promise<boolean> {
     const { replica } = this.#options;
-    const mode = this.#modeOf(settings);
-    const session = await this.#checkOut(settings, mode);
+    const session = await this.#checkOut(settings);
     if (session === undefined || session !== this.#session || replica.epochs.epoch !== settings.epoch) {
       return false;
     }
-    this.#startCapture(session, settings, mode);
+    this.#startCapture(session, settings);
     return true;
   }
 
-  #startCapture(
-    session: Session,
-    settings: DirectorySettings & { readonly epoch: number },
-    mode: SessionMode,
-  ): void {
+  #startCapture(session: Session, settings: DirectorySettings & { readonly epoch: number }): void {
     const { replica } = this.#options;
-    const { epoch, databases } = settings;
+    const { epoch } = settings;
     const { tree, marker } = session;
     const is_source = session.role.name === 'source';
     this.#promotions++;
     revokeKnownFiles(settings.state_path);
-    const filter = mode.beginCapture(tree);
-    const processes = new ProgramProcesses(this.#options.node_pid, mode.program_tag);
+    tree.ignore = rulesOf(settings, settings.ignore);
+    const processes = new ProgramProcesses(this.#options.node_pid, settings.configured_path);
     const capture = new Capture({
       tree,
-      filter,
       store: replica.store,
-      databases: databases.map(toBytePath),
       configured_path: toBytePath(settings.configured_path),
       aliases: settings.aliases,
       abilities: this.#testFileSystem(settings),
-      owners: mode.replicates_owners ? session.owners : undefined,
-      is_replacing: is_source && replica.store.has_root,
+      owners: session.owners,
       processes: () => processes.list(),
       log: this.#log,
     });
@@ -402,11 +365,9 @@ export class DirectoryService implements Methods, ReplicaListener {
       name: 'primary',
       epoch,
       capture,
-      filter,
       processes,
       chunks: 0,
       complete_ms: 0,
-      is_replacing_store: capture.is_replacing && mode.isInStore(),
       events: 0,
       is_idle: false,
       backlog_timer: undefined,
@@ -415,7 +376,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     session.role = primary;
     tree.onEvent = (kind) => {
       // Until the first commit, every file in the directory is the user's only copy.
-      if (!is_source || mode.isInStore()) marker.report({ type: 'activity' });
+      if (!is_source || this.#is_in_store) marker.report({ type: 'activity' });
       if (kind === 'change') this.#noteChange(session, primary);
       if (kind !== 'ignored') this.#noteEvent(primary);
     };
@@ -469,13 +430,9 @@ export class DirectoryService implements Methods, ReplicaListener {
    * The capture's shortcuts need working timestamps and leases. If their test fails, it relies on neither
    * (D13).
    */
-  #testFileSystem({ path, state_path, databases }: DirectorySettings): Abilities {
+  #testFileSystem({ path, state_path }: DirectorySettings): Abilities {
     try {
-      const directories = [...databases.map((one) => dirname(one)), state_path].filter((one) =>
-        pathExists(one),
-      );
-      const by_device = new Map(directories.map((one) => [statSync(one).dev, one]));
-      return [...by_device.values()].map((one) => testFileSystem(one)).reduce(commonAbilities);
+      return testFileSystem(state_path);
     } catch (error) {
       this.#log('warn', 'keep-costly', `cannot test the file system of ${path}: ${describeError(error)}`);
       return NO_ABILITIES;
@@ -546,10 +503,6 @@ export class DirectoryService implements Methods, ReplicaListener {
       return { outcome: 'partial', chunks: [], needs_pause: request.paused !== undefined, reason: APPLYING };
     }
     assertInvariant(replica.epochs.no === primary.chunks, 'the store has exactly the chunks of this capture');
-    if (primary.is_replacing_store && !primary.capture.is_replacing) {
-      primary.is_replacing_store = false;
-      logAdoptionComplete(this.#log);
-    }
     if (primary.complete_ms > 0) {
       this.#session?.marker.report({ type: 'cut-replicated', requested_ms: primary.complete_ms });
     }
@@ -563,7 +516,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     primary.chunks += cut.chunks.length;
     if (cut.outcome === 'complete') primary.complete_ms = requested_ms;
     const session = this.#session;
-    if (session && session.mode.isInStore()) {
+    if (session && this.#is_in_store) {
       session.marker.report({ type: primary.capture.has_only_copies ? 'only-copies' : 'no-only-copies' });
     }
     return cut;
@@ -575,11 +528,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     if (session?.role !== primary) return new Error('the epoch has ended');
     const text = `cannot replicate ${session.settings.configured_path}: ${describeError(error)}`;
     primary.failure ??= error instanceof KeepError ? error : new Error(text, { cause: error });
-    // A file that has taken the place of a database, or was moved in, is the user's. The rollback must retain
-    // it.
-    const is_replaced =
-      primary.filter !== undefined && error instanceof KeepError && !isDiskError(error.cause);
-    if (is_replaced || (primary.capture.has_only_copies && session.mode.isInStore())) {
+    if (primary.capture.has_only_copies && this.#is_in_store) {
       session.marker.report({ type: 'only-copies' });
     }
     return primary.failure;
@@ -588,33 +537,13 @@ export class DirectoryService implements Methods, ReplicaListener {
   setPatterns({ ignore }: Parameters<Methods['setPatterns']>[0]): Promise<true> {
     return new Promise((resolve) => {
       const session = this.#session;
-      const rules = session?.mode.rulesOf(ignore);
+      const rules = session && rulesOf(session.settings, ignore);
       if (session?.role.name === 'primary' && rules !== undefined) {
         session.role.capture.next_rules = rules;
         this.#noteEvent(session.role);
       }
       resolve(true);
     });
-  }
-
-  inspect({ pin, namespace_pid }: Parameters<Methods['inspect']>[0]): Promise<DatabaseState[]> {
-    return new Promise((resolve) => {
-      const { capture, filter } = this.#primary;
-      // No cut is taken before the first database exists, so nothing else would notice a changed link.
-      capture.verifyLocation(namespace_pid);
-      resolve(filter?.inspect(pin) ?? []);
-    });
-  }
-
-  storedFiles(): ReturnType<Methods['storedFiles']> {
-    const { store } = this.#options.replica;
-    const databases = this.#session?.settings.databases ?? [];
-    return new Promise((resolve) => resolve(databases.map((_, i) => storedFiles(store, i) ?? null)));
-  }
-
-  verifiedStamps(): ReturnType<Methods['verifiedStamps']> {
-    const pins = primaryOf(this.#session ?? this.#ended)?.filter?.pins ?? [];
-    return Promise.resolve(pins.map(({ verified_stamp }) => verified_stamp ?? null));
   }
 
   isLatest(): Promise<boolean> {
@@ -640,16 +569,15 @@ export class DirectoryService implements Methods, ReplicaListener {
    */
   #maintain(session: Session, { pids, entry, is_serving }: Parameters<Methods['status']>[0]): void {
     const { store } = this.#options.replica;
-    const { settings, mode, tree, marker } = session;
+    const { settings, tree, marker } = session;
     const primary = primaryOf(session);
     marker.entry = Math.max(entry, store.contents.entry);
-    if (primary !== undefined && mode.isInStore() && pids.length > 0) {
+    if (primary !== undefined && this.#is_in_store && pids.length > 0) {
       marker.report({ type: 'program-running' });
     }
     reclaimSpace(settings, store.table, false, this.#log);
     const interval_ms = Math.max(SAVE_MS, tree.size * SAVE_MS_PER_FILE);
     if (primary === undefined && Date.now() - session.saved_ms > interval_ms) void this.#save(session);
-    for (const pin of primary?.filter?.pins ?? []) pin.checkGrowth(this.#log);
     tree.watches.readLimit();
     this.#pollRetired(session);
     if (primary !== undefined && is_serving === true) primary.capture.owners.has_served = true;
@@ -679,7 +607,9 @@ export class DirectoryService implements Methods, ReplicaListener {
       watches: tree?.watches.size ?? 0,
       max_watches: tree?.watches.limit ?? null,
       is_ready: primary !== undefined || scheduler?.is_ready === true,
-      problem: scheduler && (scheduler.problem ?? session?.mode.whyHidden()),
+      problem:
+        scheduler &&
+        (scheduler.problem ?? (session && whyHidden(this.#options.replica.store, session.settings))),
       is_conflict: scheduler?.is_conflict,
       lacks_owners: session?.owners.is_flattened,
       in_use: session?.users.retired.notes ?? [],
@@ -691,7 +621,7 @@ export class DirectoryService implements Methods, ReplicaListener {
 
   /** Saves the known files. The program must not be running: see `revokeKnownFiles`. */
   #save(session: Session): Promise<void> {
-    const is_possible = session.mode.isInStore() && schedulerOf(session)?.is_ready !== false;
+    const is_possible = this.#is_in_store && schedulerOf(session)?.is_ready !== false;
     if (session.is_unsaved && is_possible) {
       session.saving ??= this.#saveNow(session).finally(() => (session.saving = undefined));
     }
@@ -770,7 +700,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     session.tree.watches.drain();
     if (session === this.#session) this.#close();
     this.#ended = undefined;
-    if (session.mode.isInStore() && this.#session === undefined) {
+    if (this.#is_in_store && this.#session === undefined) {
       session.marker.report({ type: 'released' });
     }
     await session.saving;
@@ -796,7 +726,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       users.retired.close();
     }
     // The program of an epoch that has ended is being killed.
-    if (primary !== undefined && session.mode.isInStore()) marker.report({ type: 'activity' });
+    if (primary !== undefined && this.#is_in_store) marker.report({ type: 'activity' });
   }
 }
 
@@ -808,8 +738,8 @@ function schedulerOf(session: Session | undefined): CheckoutScheduler | undefine
   return session?.role.name === 'replica' ? session.role.scheduler : undefined;
 }
 
-function copyProgress({ tree, mode, role }: Session, store: Store): CopyProgress | undefined {
-  if (role.name === 'primary' && !mode.isInStore()) {
+function copyProgress({ tree, role }: Session, store: Store): CopyProgress | undefined {
+  if (role.name === 'primary' && !hasDirectory(store)) {
     const { staged_bytes: done_bytes, local_bytes: total_bytes } = role.capture;
     return { kind: 'adoption', done_bytes, total_bytes };
   }
@@ -821,9 +751,39 @@ function copyProgress({ tree, mode, role }: Session, store: Store): CopyProgress
   return { kind: 'checkout', done_bytes, total_bytes: store.bytes };
 }
 
+function hasDirectory({ has_root, ignore }: Store): boolean {
+  return has_root && databaseCount(ignore) === undefined;
+}
+
+function rulesOf({ private_paths }: DirectorySettings, patterns: readonly string[]): IgnoreRules {
+  return new IgnoreRules(patterns, private_paths.map(toBytePath));
+}
+
+/** Whether a file at this byte path would be replicated. */
+function isReplicated(tree: Tree, path: string): boolean {
+  return isWithin(path, tree.path) && !tree.ignore.excludes(path.slice(tree.path.length + 1), () => false);
+}
+
+/** Local files may fill only an empty store. Otherwise they would replace the databases of `--keep FILE`. */
+function whyNotSource({ log_contents }: Replica): string | undefined {
+  return log_contents === 'empty' ? undefined : 'cannot check out a directory: the log has none';
+}
+
+/** The checkout leaves the node's data directory alone, so it cannot provide replicated files at that path. */
+function whyHidden({ table }: Store, { own_path }: DirectorySettings): string | undefined {
+  if (own_path === undefined) return undefined;
+  let id = ROOT;
+  for (const name of toBytePath(own_path).split('/')) id = table.child(id, name) ?? 0;
+  const inode = table.get(id);
+  if (inode === undefined || (inode.type === 'directory' && (inode.entries?.size ?? 0) === 0)) {
+    return undefined;
+  }
+  return `the cluster has files at ${own_path}, which is this node's --data-dir. Move the data directory elsewhere`;
+}
+
 /** Whether a session still has the files that the settings name. */
-function isInPlace({ settings, tree }: Session, { path }: DirectorySettings, mode: SessionMode): boolean {
-  return settings.path === path && tree.locate(tree.root) !== undefined && mode.canReuse(tree);
+function isInPlace({ settings, tree }: Session, { path }: DirectorySettings): boolean {
+  return settings.path === path && tree.locate(tree.root) !== undefined;
 }
 
 function provenIn(session: Session): (file: LocalFile) => boolean {

@@ -17,7 +17,6 @@ import { list, lstat, raw, shown, toBytePath } from '../fs/paths.js';
 import { flushEach, flushFile, flushFileSystem } from '../store/flush.js';
 import { ROOT } from '../store/inode-table.js';
 import type { Replica } from './replica.js';
-import { isTree } from '../common/log-entries.js';
 
 /**
  * Writes the replicated directory to `target`, where nothing appears before all files are complete. An
@@ -31,7 +30,7 @@ export async function exportReplica(
   options?: ExtractOptions,
 ): Promise<void> {
   replica.finish();
-  if (!isTree(replica.log_contents)) {
+  if (replica.log_contents !== 'directory') {
     throw new KeepError('missing', 'the cluster has not replicated a directory');
   }
   const from = toBytePath(staging);

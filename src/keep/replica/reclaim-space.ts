@@ -7,21 +7,19 @@
  * because it may have been moved in from another volume. The files in `before-N` are never touched.
  */
 import { statfsSync, unlinkSync } from 'node:fs';
-import { dirname } from 'node:path';
 import { describeError } from '../../common/errors.js';
 import { pathExists } from '../../common/file-io.js';
 import type { Log } from '../../common/logging.js';
 import { ROOT, type InodeTable } from '../store/inode-table.js';
 import { list, lstat, raw, toBytePath } from '../fs/paths.js';
-import { removeDatabase } from '../databases/set-aside.js';
-import { DISCARDED, discardedPath } from '../common/reserved-names.js';
+import { DISCARDED } from '../common/reserved-names.js';
 
 /** A volume that was full needs up to this much free space before its node is eligible again. */
 export const RECOVERED_BYTES = 64 * 2 ** 20;
 
 /** Acts on each volume that is short of space, or on all if a write `has_failed` for lack of it. */
 export function reclaimSpace(
-  { state_path, databases }: { readonly state_path: string; readonly databases: readonly string[] },
+  { state_path }: { readonly state_path: string },
   table: InodeTable,
   has_failed: boolean,
   log: Log,
@@ -34,11 +32,6 @@ export function reclaimSpace(
     if (pathExists(discarded) && isShort(state_path)) {
       const count = removeSuperseded(toBytePath(discarded), ROOT, table);
       if (count > 0) report(`the outdated versions of ${count} replicated files in ${discarded}`);
-    }
-    for (const path of databases.map(discardedPath)) {
-      if (!pathExists(path) || !isShort(dirname(path))) continue;
-      removeDatabase(path);
-      report(path);
     }
   } catch (error) {
     // The next poll retries, and the node reports a full or broken volume itself.

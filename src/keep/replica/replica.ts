@@ -35,7 +35,7 @@ import {
   type LogContents,
 } from '../common/log-entries.js';
 import { ChangesetReplica } from '../legacy/changeset-replica.js';
-import { databaseCount } from '../store/database-layout.js';
+import { databaseCount } from '../legacy/database-layout.js';
 import { isManifest, loadManifest, saveManifest } from '../store/manifest.js';
 import { Store, type Commit } from '../store/store.js';
 import { convertedDatabases } from '../legacy/entry-format.js';
@@ -59,8 +59,6 @@ export class Replica {
   readonly #changesets: ChangesetReplica;
   listener: ReplicaListener | undefined;
   #epochs: Epochs = NO_EPOCH;
-  /** The final state of the last epoch whose end this process has applied. */
-  previous: Epochs = NO_EPOCH;
   /** The fields of the published state that can change within an epoch. */
   #published = '';
   /** The work that `finish` must do for the current entry. */
@@ -174,7 +172,7 @@ export class Replica {
   /** May return a function that writes the entry. */
   #execute(action: Action, before: Epochs): (() => Commit | undefined) | undefined {
     if (action.type === 'begin') {
-      this.#begin(before);
+      this.#begin();
       return undefined;
     }
     if (entryFormatOf(before) === 'changesets') {
@@ -183,8 +181,7 @@ export class Replica {
     return action.type === 'keep' ? this.store.stage(action.content) : this.store.commit(action.content);
   }
 
-  #begin(previous: Epochs): void {
-    this.previous = previous;
+  #begin(): void {
     this.store.begin(convertedDatabases(this.state));
     this.#changesets.begin(this.#epochs);
     this.#publish();

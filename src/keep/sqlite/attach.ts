@@ -19,17 +19,11 @@ import {
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pathExists, writeFullySync } from '../../common/file-io.js';
 import { tryLockRange } from '../../journal/native-lock.js';
-import {
-  closeBoth,
-  lockShared,
-  openDatabase,
-  openToUse,
-  readMode,
-  switchToWalMode,
-} from './database-file.js';
+import { closeBoth, lockShared, openDatabase, openToUse, readMode } from './database-file.js';
 import { KeepError } from '../common/errors.js';
 import { ALL_OF_DATABASE, OPEN } from './locks.js';
 import { recoverIndex } from './wal-index-recovery.js';
+import { assertInvariant } from '../../core/state/invariants.js';
 import { WalIndex } from './wal-index.js';
 
 /** An open database with the locks of an idle connection in WAL mode. */
@@ -37,8 +31,6 @@ export interface Attached {
   readonly db: number;
   readonly shm: number;
   readonly index: WalIndex;
-  /** Whether `attach` switched the database to WAL mode. */
-  readonly was_switched: boolean;
 }
 
 /**
@@ -60,14 +52,14 @@ export async function withRetry<T>(attempt: () => T): Promise<T> {
   }
 }
 
-/** Opens a database like an idle connection, first switching a rollback-journal database to WAL mode. */
+/** Opens a database like an idle connection. The caller must know that it is in WAL mode. */
 export function attach(path: string): Attached {
   const db = openDatabase(path);
   let shm: number | undefined;
   try {
     lockShared(path, db);
     const mode = readMode(path, db);
-    if (mode === 'rollback') switchToWalMode(path, db);
+    assertInvariant(mode !== 'rollback', 'only a database in WAL mode is attached');
     // The header of an encrypted database does not show its journal mode.
     if (mode === undefined && !pathExists(`${path}-wal`)) throw foreign(path);
     shm = openIndex(path, db);
@@ -80,7 +72,7 @@ export function attach(path: string): Attached {
         `cannot lock ${path}: another process is opening it. Try again when the program is less busy.`,
       );
     }
-    return { db, shm, index, was_switched: mode === 'rollback' };
+    return { db, shm, index };
   } catch (error) {
     closeBoth(shm, db);
     throw error;

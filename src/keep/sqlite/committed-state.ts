@@ -80,38 +80,3 @@ function* asEmptyBlocks<T>(work: Work<T>): Generator<Buffer, T> {
     yield Buffer.alloc(0);
   }
 }
-
-/**
- * Whether the database at `path` has the committed state of `other`. Unless `is_lenient`, its main file must
- * also be accounted for: it must equal either that state or the main file of `other`.
- */
-export function* haveEqualCommits(path: string, other: DatabaseFiles, is_lenient = false): Work<boolean> {
-  if (!(yield* areEqual(filesAt(path), other))) return false;
-  if (is_lenient) return true;
-  // If the main file was replaced beneath a WAL, the WAL may hide its contents.
-  const main = { main: path, wal: undefined };
-  return (yield* areEqual(main, other)) || (yield* areEqual(main, { main: other.main, wal: undefined }));
-}
-
-function* areEqual(one: DatabaseFiles, other: DatabaseFiles): Work<boolean> {
-  const a = committedBlocks(one);
-  const b = committedBlocks(other);
-  try {
-    for (;;) {
-      const x = yield* nextBlock(a);
-      const y = yield* nextBlock(b);
-      if (x === undefined || y === undefined) return x === y;
-      if (!x.equals(y)) return false;
-    }
-  } finally {
-    for (const blocks of [a, b]) blocks.return(undefined);
-  }
-}
-
-function* nextBlock(blocks: Generator<Buffer, undefined>): Work<Buffer | undefined> {
-  for (;;) {
-    const { value } = blocks.next();
-    yield;
-    if (value?.length !== 0) return value;
-  }
-}

@@ -4,12 +4,12 @@
  * The only write is the switch to WAL mode. It requires the exclusive lock and the absence of a hot journal,
  * so it never affects a running or interrupted transaction.
  */
-import { closeSync, constants, fdatasyncSync, fstatSync, openSync } from 'node:fs';
+import { closeSync, constants, fstatSync, openSync } from 'node:fs';
 import { describeError, hasCode } from '../../common/errors.js';
-import { readFullySync, writeFullySync } from '../../common/file-io.js';
-import { tryLockRange, unlockRange } from '../../journal/native-lock.js';
+import { readFullySync } from '../../common/file-io.js';
+import { tryLockRange } from '../../journal/native-lock.js';
 import { KeepError } from '../common/errors.js';
-import { ALL_OF_DATABASE, BEFORE_SHARED, SHARED } from './locks.js';
+import { SHARED } from './locks.js';
 
 /** Offsets in the database header (fileformat2.html, "The Database Header"). Numbers are big-endian. */
 const HEADER = { write_version: 18, read_version: 19, changes: 24, valid_for: 92 } as const;
@@ -86,33 +86,6 @@ export function readMode(path: string, db: number): JournalMode | undefined {
 function readHeader(db: number): Buffer {
   const header = Buffer.alloc(HEADER_BYTES);
   return header.subarray(0, readFullySync(db, header, 0));
-}
-
-/**
- * Switches a rollback-journal database to WAL mode, like `PRAGMA journal_mode=WAL` (fileformat2.html, "File
- * format version numbers"). The caller holds the shared lock before and after. Idle connections hold no lock;
- * on their next read they detect the new change counter and adopt the mode from the header.
- */
-export function switchToWalMode(path: string, db: number): void {
-  if (!tryLockRange(db, ALL_OF_DATABASE, 'exclusive')) {
-    throw new KeepError(
-      'in-use',
-      `cannot switch ${path} to WAL mode: it is continuously in use. Set journal_mode=WAL in the program.`,
-    );
-  }
-  requireNoHotJournal(path);
-  const header = readHeader(db);
-  const changes = header.readUInt32BE(HEADER.changes);
-  const next = (changes + 1) >>> 0;
-  // The page count in the header is valid only if these two fields are equal.
-  if (header.readUInt32BE(HEADER.valid_for) === changes) header.writeUInt32BE(next, HEADER.valid_for);
-  header.writeUInt32BE(next, HEADER.changes);
-  header[HEADER.write_version] = WAL;
-  header[HEADER.read_version] = WAL;
-  writeFullySync(db, header, 0);
-  fdatasyncSync(db);
-  tryLockRange(db, SHARED, 'shared');
-  unlockRange(db, BEFORE_SHARED);
 }
 
 /**

@@ -3,7 +3,7 @@
  * same ranges, so these numbers must equal SQLite's.
  */
 import { libc } from '../../common/linux.js';
-import { tryLockRange, unlockRange, WHOLE_FILE, type ByteRange } from '../../journal/native-lock.js';
+import { WHOLE_FILE, type ByteRange } from '../../journal/native-lock.js';
 
 /**
  * SQLite's lock range in the main file (`os.h`, "PENDING_BYTE"). Every connection in WAL mode holds a shared
@@ -17,7 +17,6 @@ export const ALL_OF_DATABASE: ByteRange = { offset: 0x40000000, length: 512 };
 
 /** SQLite's locks in the `-shm` file (walformat.html, "WAL Locks"). */
 export const WAL_WRITE = byte(120);
-const CHECKPOINT = byte(121);
 /** The first read slot. A checkpoint needs it exclusively to write to the main file. */
 export const READ_FILE = byte(123);
 /** Held by every process that has the file open (`os_unix.c`, "UNIX_SHM_DMS"). */
@@ -31,12 +30,6 @@ const F_UNLCK = 2n;
 
 function byte(offset: number): ByteRange {
   return { offset, length: 1 };
-}
-
-export function isCheckpointRunning(shm: number): boolean {
-  if (!tryLockRange(shm, CHECKPOINT, 'exclusive')) return true;
-  unlockRange(shm, CHECKPOINT);
-  return false;
 }
 
 /**

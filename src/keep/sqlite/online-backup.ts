@@ -74,7 +74,8 @@ export async function backUpDatabase(
   const db = openDatabase(path);
   let attached: Attached | undefined;
   try {
-    const rights = fstatSync(db).mode & 0o777;
+    // The database may owe its privacy to its directory, which the copy leaves.
+    const rights = fstatSync(db).mode & 0o600;
     if (isAccessible(target)) throw exists(target);
     // This lock prevents a change of the journal mode.
     await withRetry(() => lockShared(path, db));
@@ -83,8 +84,6 @@ export async function backUpDatabase(
       const blocks = unlessChanged(path, db, versionOf(db), committedBlocks({ main: path }));
       return await writeNew(target, rights, blocks, confirm);
     }
-    // `attach` cannot switch the journal mode here: that needs the exclusive lock, which the lock on `db`
-    // prevents.
     const connection = await withRetry(() => attach(path));
     attached = connection;
     const overlay = await withRetry(() => holdCommits(path, connection));

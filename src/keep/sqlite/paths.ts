@@ -70,12 +70,6 @@ export function stampOf({ ino, birthtimeNs, size, mtimeNs }: BigIntStats): strin
   return `${ino}/${birthtimeNs} ${size} ${mtimeNs}`;
 }
 
-/** Returns the stamp of the file at `path`, or an empty string if there is none. */
-export function stampAt(path: string): string {
-  const stats = statSync(path, { bigint: true, throwIfNoEntry: false });
-  return stats === undefined ? '' : stampOf(stats);
-}
-
 /** Whether two stamps describe the same file, possibly with different contents. */
 export function isSameFile(stamp: string, other: string): boolean {
   return stamp.split(' ')[0] === other.split(' ')[0];

@@ -4,7 +4,6 @@
  */
 
 export const WAL_HEADER_BYTES = 32;
-export const WAL_SALTS_OFFSET = 16;
 export const FRAME_HEADER_BYTES = 24;
 export const FRAME = { page: 0, size: 4, salts: 8, sums: 16 } as const;
 

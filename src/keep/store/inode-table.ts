@@ -21,6 +21,8 @@ export const FIRST_FREE_INODE = databaseInode(MAX_FILES);
 export interface Inode extends Attributes {
   /** The log entry that last changed the contents. */
   version: number;
+  /** The checksum of the contents at their last commit or load, if it is known. See `Store.checksumOf`. */
+  checksum?: bigint | undefined;
   /** The number of names. */
   links: number;
   /** For a directory: its entries, and the directory that contains it (0 if none). */

@@ -90,7 +90,21 @@ export class Store {
       if (inode !== undefined) inode.version = version;
       if (size !== inode?.size) this.#staged.add(id);
     }
-    for (const [, { size }] of this.table.all()) this.bytes += size;
+    for (const [id, inode] of this.table.all()) {
+      this.bytes += inode.size;
+      inode.checksum = this.checksumOf(id);
+    }
+  }
+
+  /**
+   * Returns the checksum of a file's committed bytes. That of its contents includes staged bytes, so the
+   * result is undefined while a file still has those with which it was loaded from a snapshot.
+   */
+  checksumOf(id: number): bigint | undefined {
+    const inode = this.table.get(id);
+    const content = this.contents.get(id);
+    if (content?.is_unverified === true) return undefined;
+    return this.contents.sizeOf(id) === inode?.size ? (content?.checksum ?? 0n) : inode?.checksum;
   }
 
   /**
@@ -175,7 +189,7 @@ export class Store {
     };
   }
 
-  /** Gives a file that the commit has changed its final size and version, and updates the total size. */
+  /** Gives a file that the commit has changed its final size, version and checksum, and updates the total size. */
   #settle(id: number, before: Inode | undefined): void {
     const inode = this.table.get(id);
     this.#fit(id);
@@ -188,7 +202,9 @@ export class Store {
       id,
     });
     this.bytes += (inode?.size ?? 0) - (before?.size ?? 0);
-    if (inode !== undefined) inode.version = this.contents.get(id)?.version ?? 0;
+    if (inode === undefined) return;
+    inode.version = this.contents.get(id)?.version ?? 0;
+    inode.checksum = this.checksumOf(id);
   }
 
   /** Writes the spooled data. Data for a file without an inode record in the transaction has no effect. */

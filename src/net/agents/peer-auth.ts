@@ -17,6 +17,7 @@
  * - This node negotiates at most one seal with each peer at a time.
  */
 import { connect, type Socket } from 'node:net';
+import { describeError } from '../../common/errors.js';
 import type { Address } from '../../core/types/address.js';
 import { agentOfId, idOfAgent, memberId, type AgentIndex } from '../../core/types/ids.js';
 import type { ClusterKey } from '../../keys/cluster-key.js';
@@ -289,7 +290,7 @@ export class PeerAuth {
       if (peer.key % this.#keyring.keys.length !== 0) peer.due_ms = 0;
     }
     if (this.#options.plain) peer.due_ms = this.#options.now_ms() + SLOW_RETRY_MS;
-    const why = error instanceof Error ? error.message : String(error);
+    const why = describeError(error);
     const name = `member ${idOfAgent(to)}`;
     // While plaintext is allowed, a peer that is down or has no key is expected.
     if (this.#options.plain) return;

@@ -32,7 +32,7 @@ import {
   type Greeting,
   type Message,
 } from '../../core/types/message.js';
-import { holds, type Role } from '../../keys/roles.js';
+import { type Role } from '../../keys/roles.js';
 import type { Decoded } from '../../wire/codec/codec.js';
 import { MessageReader } from '../../wire/stream/message-reader.js';
 import type { Encoded, MessageWriter } from '../../wire/bytes/message-writer.js';
@@ -218,11 +218,6 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
   /** The client's role, if the node has a key. */
   get role(): Role | undefined {
     return this.#context.access?.role;
-  }
-
-  /** Whether the client may register as the application rather than only read the log. */
-  get may_be_app(): boolean {
-    return this.#context.access === undefined || holds(this.role, 'app');
   }
 
   /** Whether the client is authenticated or need not be. */

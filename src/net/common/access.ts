@@ -56,6 +56,7 @@ const TOKEN_HINT = '{"type":11,"token":"pxt1…"}; "paxosd key client" creates o
 
 /** The permissions of each role, as worded in errors. */
 const PERMISSIONS: Readonly<Record<Role, string>> = {
+  monitor: 'see the status and the metrics',
   read: 'read',
   write: 'read and write',
   app: 'read and act as the application',
@@ -180,7 +181,7 @@ export class Access {
     ) {
       return why;
     }
-    return 'this cluster replicates a program (--keep), so only its nodes may write to the log; use another cluster for other values';
+    return 'this cluster replicates a program (--keep), so only its nodes and operators may use the log; use another cluster for other values';
   }
 
   /** Returns the reason if the client lacks the role. */

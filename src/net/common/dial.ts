@@ -1,4 +1,5 @@
 import { connect, type Socket, type TcpNetConnectOpts } from 'node:net';
+import { describeError } from '../../common/errors.js';
 import type { Address } from '../../core/types/address.js';
 import type { Credentials } from '../../keys/credentials.js';
 
@@ -18,7 +19,7 @@ export function dial(
 /** Describes a connection failure, including each attempt for a name with several addresses. */
 export function reasonOf(error: Error): string {
   if (!(error instanceof AggregateError)) return error.message;
-  return error.errors.map((one) => (one instanceof Error ? one.message : String(one))).join(', ');
+  return error.errors.map(describeError).join(', ');
 }
 
 /** Returns the authentication fields for a connection's first message. */

@@ -1,4 +1,4 @@
-import { connect, isIP, isIPv6, type Socket, type TcpSocketConnectOpts } from 'node:net';
+import { connect, isIP, isIPv6, type Socket, type TcpNetConnectOpts } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { TLSSocket } from 'node:tls';
 import { formatAddress, isDotted, type Address } from '../../core/types/address.js';
@@ -53,7 +53,7 @@ export interface LocalEndpoint extends Address {
 export function connectTo(
   here: LocalEndpoint,
   peer: Address,
-  options: Partial<TcpSocketConnectOpts> = {},
+  options: Partial<TcpNetConnectOpts> = {},
 ): Socket {
   const socket = connect({
     host: peer.address,

@@ -1,4 +1,5 @@
 import { setImmediate, setTimeout } from 'node:timers/promises';
+import { describeError } from '../../common/errors.js';
 import { NO_REQUEST } from '../../core/types/decree.js';
 import { errorText } from '../../core/types/errors.js';
 import type { Entry } from '../../core/types/ids.js';
@@ -107,7 +108,7 @@ export class SnapshotStream {
   constructor(options: SnapshotStreamOptions) {
     this.#options = options;
     this.#run().catch((error: unknown) => {
-      if (!this.#stopped) options.onFailed(error instanceof Error ? error.message : String(error));
+      if (!this.#stopped) options.onFailed(describeError(error));
     });
   }
 

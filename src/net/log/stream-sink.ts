@@ -20,8 +20,6 @@ export interface StreamSink {
 export interface ReaderConnection extends StreamSink {
   readonly id: ConnectionId;
   readonly remote: string;
-  /** False if the client may only read the log. */
-  readonly may_be_app?: boolean;
   /** Sends an Error. The connection stays open. */
   refuse(code: ErrorCode, text: string, request: Request): void;
   /** Flushes queued output and closes. */

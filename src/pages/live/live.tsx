@@ -9,7 +9,7 @@ import { Plot } from './plot.js';
 import { Program } from './program.js';
 import { SignIn } from './sign-in.js';
 import { ago, number } from './format.js';
-import { notesOnFiles, notesOnPorts, overviewOf } from './overview.js';
+import { notesOnFiles, overviewOf } from './overview.js';
 import { UseTls } from './use-tls.js';
 import { causesAmong, verdictOf } from './verdict.js';
 
@@ -19,13 +19,16 @@ const REFRESH_MS = 1_000;
 function useCluster(): {
   answer: ClusterResponse | undefined;
   latest: ClusterView | undefined;
+  is_paused: boolean;
   refresh: () => void;
 } {
   const [answer, setAnswer] = useState<ClusterResponse>();
   const [latest, setLatest] = useState<ClusterView>();
+  const [is_paused, setPaused] = useState(false);
   const refresh = useCallback(() => {
     void fetchCluster().then((response) => {
       setAnswer(response);
+      setPaused(document.hidden);
       if (response.ok) setLatest(response.view);
     });
   }, []);
@@ -34,7 +37,8 @@ function useCluster(): {
     if (answer === undefined) refresh();
     if (is_refused) return undefined;
     const poll = (): void => {
-      if (!document.hidden) refresh();
+      if (document.hidden) setPaused(true);
+      else refresh();
     };
     const timer = setTimeout(poll, REFRESH_MS);
     document.addEventListener('visibilitychange', poll);
@@ -43,7 +47,7 @@ function useCluster(): {
       document.removeEventListener('visibilitychange', poll);
     };
   }, [answer, refresh]);
-  return { answer, latest, refresh };
+  return { answer, latest, is_paused, refresh };
 }
 
 function summary(view: ClusterView): string {
@@ -66,9 +70,18 @@ function Overview({ view }: { view: ClusterView }): JSX.Element {
   );
 }
 
+function States({ view: { audit } }: { view: ClusterView }): JSX.Element | null {
+  if (audit === undefined) return null;
+  return (
+    <p class="states">
+      <span class="quiet">Application states:</span> {audit.text}
+    </p>
+  );
+}
+
 /** Shows the findings that do not change the verdict. */
-function Notes({ view: { kept, placement } }: { view: ClusterView }): JSX.Element | null {
-  const notes = kept ? [...notesOnFiles(kept), ...notesOnPorts(kept), ...(kept.costly ?? [])] : [];
+function Notes({ view: { kept, placement, audit } }: { view: ClusterView }): JSX.Element | null {
+  const notes = kept ? [...notesOnFiles(kept), ...(kept.costly ?? [])] : [...(audit?.notes ?? [])];
   if (placement !== undefined) notes.push(placement);
   if (notes.length === 0) return null;
   return (
@@ -173,13 +186,14 @@ function Events({ view }: { view: ClusterView }): JSX.Element {
 }
 
 export function Live(): JSX.Element {
-  const { answer, latest, refresh } = useCluster();
+  const { answer, latest, is_paused, refresh } = useCluster();
   const problem = answer?.ok === false ? answer : undefined;
   const verdict = latest && verdictOf(latest);
   const title = problem?.error ?? verdict?.headline ?? 'Loading';
   useEffect(() => {
-    document.title = `${title} · paxosd`;
-  }, [title]);
+    // The title of a hidden tab stays visible, but the verdict is no longer updated.
+    document.title = is_paused ? 'paxosd' : `${title} · paxosd`;
+  }, [title, is_paused]);
   if (problem?.needs === 'tls') return <UseTls />;
   if (problem?.needs === 'token') return <SignIn error={problem.error} onToken={refresh} />;
   return (
@@ -197,6 +211,7 @@ export function Live(): JSX.Element {
       {latest && (
         <div class={problem === undefined ? 'view' : 'view stale'}>
           <Overview view={latest} />
+          <States view={latest} />
           <Problems view={latest} />
           <Notes view={latest} />
           <Versions view={latest} />

@@ -2,7 +2,6 @@ import { durationText, latencyText } from '../../core/types/duration.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { BackupPlacement } from '../../server/backup/status.js';
 import type { ClusterView, KeptView, MemberView } from '../../server/monitoring/cluster-view.js';
-import type { Plots } from '../../server/monitoring/self-report.js';
 import { isLeaderBlocked } from './verdict.js';
 
 /** A node of an earlier release omits `kept` or `backup_state`. */
@@ -33,14 +32,14 @@ const NO_REQUESTS: Assessment = {
 
 /** Answers the four questions with which the status page and `paxosd status` begin (docs/reference/status.md). */
 export function overviewOf(view: OverviewInputs): OverviewItem[] {
-  const { kept, members, plots } = view;
+  const { kept, members } = view;
   return [
     { label: 'Replicated', question: 'Is the data replicated?', ...assessReplication(view) },
     { label: 'Failover', question: 'Can you lose a machine?', ...assessFailover(view) },
     { label: 'Backup', question: 'Is there a backup?', ...assessBackup(view) },
     kept
       ? { label: 'Delay', question: 'How much delay is added?', ...assessDelay(kept, members) }
-      : { label: 'Latency', question: 'How long do requests take?', ...assessLatency(plots) },
+      : { label: 'Latency', question: 'How long do requests take?', ...assessLatency(view) },
   ];
 }
 
@@ -56,6 +55,9 @@ function assessReplication(view: OverviewInputs): Assessment {
   if (hasProblem(view, 'database-unreplicated')) {
     return { severity: 'bad', answer: 'No', detail: 'A database is outside the replicated paths.' };
   }
+  if (hasProblem(view, 'files-unreplicated')) {
+    return { severity: 'bad', answer: 'No', detail: 'Some files are outside the replicated directory.' };
+  }
   if (kept?.bytes === 0) {
     const detail =
       kept.member === null
@@ -70,6 +72,10 @@ function assessReplication(view: OverviewInputs): Assessment {
       detail: 'There is one voter, so writes wait for no other node.',
     };
   }
+  if (view.may_fail < 0) {
+    const detail = 'Without a quorum, no node can show that it has every acknowledged write.';
+    return { severity: 'bad', answer: 'Unknown', detail };
+  }
   const copies = `is on at least ${quorumSize(voters)} of ${voters} nodes.`;
   if (!kept) return { severity: 'good', answer: 'Yes', detail: `Every acknowledged write ${copies}` };
   // The node cannot know whether the program acknowledges data that it saves later, or somewhere else.
@@ -78,8 +84,7 @@ function assessReplication(view: OverviewInputs): Assessment {
     return { severity: 'bad', answer: 'Not for all clients', detail: 'Some clients bypass the proxy.' };
   }
   if (kept.unkept.length === 0) return { severity: 'good', answer: 'Yes', detail };
-  const answer = kept.unreplicated === undefined ? 'See the notes' : 'Except for the files in the notes';
-  return { severity: 'fair', answer, detail };
+  return { severity: 'fair', answer: 'See the notes', detail };
 }
 
 function assessFailover(view: OverviewInputs): Assessment {
@@ -88,7 +93,7 @@ function assessFailover(view: OverviewInputs): Assessment {
   if (may_fail === 0) {
     return { severity: 'fair', answer: 'No', detail: 'The next failure can stop the service.' };
   }
-  if (hasProblem(view, 'directory-empty', 'database-unreplicated')) {
+  if (hasProblem(view, 'directory-empty', 'database-unreplicated', 'files-unreplicated')) {
     return {
       severity: 'bad',
       answer: 'No',
@@ -176,8 +181,12 @@ function assessDelay(kept: KeptView, members: readonly MemberView[]): Assessment
   };
 }
 
-function assessLatency({ median_ms }: Plots): Assessment {
-  const medians = median_ms.slice(-RECENT_S).filter((value) => value !== null);
+function assessLatency({ plots, members }: OverviewInputs): Assessment {
+  // Only responses are timed, so the last figures would hide a cluster that sends none.
+  if (!members.some(({ leads }) => leads) || isLeaderBlocked(members)) {
+    return { severity: 'bad', answer: 'Clients are waiting', detail: 'No leader serves requests.' };
+  }
+  const medians = plots.median_ms.slice(-RECENT_S).filter((value) => value !== null);
   const typical_ms = medians.sort((a, b) => a - b)[Math.floor(medians.length / 2)];
   if (typical_ms === undefined) return NO_REQUESTS;
   const detail = 'Typical for the last minute, including replication.';
@@ -185,18 +194,9 @@ function assessLatency({ median_ms }: Plots): Assessment {
 }
 
 /**
- * Returns the warnings about the program's files, except for the databases, which are listed as a problem.
+ * Returns the warnings about the program's files, except for the findings, which are listed as problems.
  */
 export function notesOnFiles(kept: KeptView): string[] {
-  const databases = kept.unreplicated?.databases ?? [];
-  return kept.unkept.filter((line) => !databases.some((path) => line.startsWith(`${path} `)));
-}
-
-/** Returns the note on a port that clients could use to bypass the proxy. Once one does, that is a problem. */
-export function notesOnPorts({ exposed }: KeptView): string[] {
-  if (exposed === undefined || exposed.clients.length > 0) return [];
-  return [
-    `The program listens on ${exposed.addresses.join(', ')}, where a client would bypass replication. ` +
-      'Bind it to 127.0.0.1, unless other machines cannot reach that port.',
-  ];
+  const { databases = [], files = [] } = kept.unreplicated ?? {};
+  return kept.unkept.filter((line) => ![...databases, ...files].some((path) => line.startsWith(`${path} `)));
 }

@@ -28,7 +28,7 @@ export function SignIn({ error, onToken }: { error: string; onToken: () => void 
         </div>
       </form>
       <p>To create a read-only token, run this as root on a node’s machine, and paste its output:</p>
-      <Command text="paxosd key client watcher --role read" />
+      <Command text="paxosd key client watcher --role monitor" />
       <p class="quiet">
         It uses the key of the only configuration file in /etc/paxosd. Otherwise add the --config or --key
         flag with which the node runs.

@@ -33,7 +33,12 @@ export class MemberSettings {
   ) {
     const { url = '', retain_ms = Infinity } = options.backup ?? {};
     const retain_s = retain_ms === Infinity ? 0 : Math.ceil(retain_ms / 1000);
-    this.#own = { target: digest(url), key: '', retain_s, sync: options.backup_sync === true };
+    this.#own = {
+      target: digest(url),
+      key: '',
+      retain_s,
+      sync: options.backup !== undefined && options.backup_sync !== false,
+    };
   }
 
   get own(): SharedSettings {
@@ -44,7 +49,9 @@ export class MemberSettings {
   async open(): Promise<void> {
     const { key_file } = this.options.backup ?? {};
     if (key_file === undefined) return;
-    const secret = await readWholeFile(key_file).then(secretInKeyFile, () => '');
+    const secret = await readWholeFile(key_file)
+      .then((bytes) => secretInKeyFile(bytes, key_file))
+      .catch(() => '');
     this.#own = { ...this.#own, key: digest(`paxosd-backup-key ${secret}`) };
   }
 
@@ -112,8 +119,10 @@ export class MemberSettings {
     }
     if (theirs.sync !== own.sync && this.state.learner.membership.voters.length <= 2) {
       return [
-        theirs.sync ? 'runs with --backup-sync, but this node does not' : 'runs without --backup-sync',
-        'While the node without it runs alone, the loss of its disk can lose acknowledged writes',
+        theirs.sync
+          ? 'waits for the backup, but this node has --backup-async'
+          : 'does not wait for the backup',
+        'While the node that does not wait runs alone, the loss of its disk can lose acknowledged writes',
       ];
     }
     if (theirs.retain_s !== own.retain_s) {

@@ -11,8 +11,8 @@
  *
  * - Only a leader starts an uploader, and at most one upload is in progress.
  * - `uploaded` advances only on a report from the uploader, or from a leader that has the same store.
- * - A failing backup does not stop the service. It is retried with a backoff, and reported as a problem. Only
- *   `--backup-sync` makes responses wait for it (`BackupSync`).
+ * - A failing backup is retried with a backoff, and reported as a problem. Only the responses of a sole voter
+ *   wait for it (`BackupSync`).
  * - The log that is retained for the backup is bounded (`needed`), because a gap in the backup is better than
  *   a full disk.
  * - A stopping node waits a limited time for its last upload, and sets `incomplete` if entries are missing.
@@ -39,8 +39,9 @@ import type { Journal } from '../../journal/journal.js';
 import { spareBytes } from './disk-space.js';
 import { UploadLag } from './lag.js';
 import { MemberSettings, UNREADABLE_ADVICE } from './member-settings.js';
-import { noteAtStart, readBackupNote, writeBackupNote, type BackupNote } from './note.js';
+import { noteAtStart, readBackupNote, whyBackupIsMissing, writeBackupNote, type BackupNote } from './note.js';
 import type { BackupOptions } from '../../options/backup-options.js';
+import { OptionError } from '../../options/options.js';
 import { ping } from './ping.js';
 import { placementOf } from './placement.js';
 import { VERIFICATION_DIRECTORY, type BackupProgress, type UploaderReport } from './protocol.js';
@@ -115,8 +116,6 @@ export class NodeBackup {
   #last_upload_ms = LAST_UPLOAD_MS;
   /** Set by `stop` if this node was to upload entries that the backup still lacks. */
   incomplete: Error | undefined;
-  /** True until the warning about `--restore-if-empty` has been logged. */
-  #restores_if_empty: boolean;
   #failures = 0;
   #retry_ms = 0;
   #upload_ms = -Infinity;
@@ -129,7 +128,6 @@ export class NodeBackup {
   constructor(node: NodeBackupOptions) {
     this.#node = node;
     this.#settings = node.options.backup;
-    this.#restores_if_empty = this.#settings?.restores_if_empty === true;
     this.#members = new MemberSettings(node.state, node.options);
   }
 
@@ -159,13 +157,12 @@ export class NodeBackup {
   }
 
   async open(): Promise<void> {
-    const { options, log } = this.#node;
+    const { options } = this.#node;
     const note = await readBackupNote(options.data_dir);
+    const refusal = whyBackupIsMissing(note, options);
+    if (refusal !== undefined) throw new OptionError(refusal);
     this.#note = note;
     const url = this.#settings?.url;
-    if (url === undefined && note.url !== undefined && note.was_interrupted !== true) {
-      log('warn', 'backup-off', `this node was backed up to ${note.url}, but now runs without --backup-to`);
-    }
     // After the first use, a missing directory is a missing mount. The uploader reports a failure.
     if (url !== undefined && url !== note.url && isAbsolute(url)) {
       await createStoreDirectory(url).catch(() => undefined);
@@ -224,13 +221,13 @@ export class NodeBackup {
     if (backup.timeline !== '') this.#advance(backup);
   }
 
-  /** Whether the sole voter runs with `--backup-sync`. */
+  /** Whether the sole voter waits for the backup. */
   get is_sync(): boolean {
     const { learner, config } = this.#node.state;
     return this.#members.of(learner.membership.voters[0] ?? config.self)?.sync === true;
   }
 
-  /** Why a node that continued alone now could not respond, because of `--backup-sync`. */
+  /** Why a node that continued alone now could not respond, because it would wait for the backup. */
   get sync_problem(): string | undefined {
     const { voters } = this.#node.state.learner.membership;
     if (!voters.some((voter) => this.#members.of(voter)?.sync === true)) return undefined;
@@ -368,17 +365,6 @@ export class NodeBackup {
     if (now_ms >= this.#note_retry_ms) this.#writeNote();
     this.#logProblems();
     this.#ping(now_ms);
-    this.#warnAboutRestore();
-  }
-
-  #warnAboutRestore(): void {
-    const { state, log } = this.#node;
-    if (!this.#restores_if_empty || state.learner.membership.members.length < 2) return;
-    this.#restores_if_empty = false;
-    const text =
-      'remove --restore-if-empty, because this cluster has several members: if this node loses its disk while the ' +
-      'others are unreachable, it starts a second cluster';
-    log('warn', 'backup-restore', text);
   }
 
   #upload(): void {
@@ -402,7 +388,9 @@ export class NodeBackup {
   #startUploader(): void {
     if (this.#settings === undefined) return;
     const data_dir = resolve(this.#node.options.data_dir);
-    const settings = { ...this.#settings, data_dir, is_sync: this.#members.own.sync };
+    // With three voters, no failure leaves one alone.
+    const is_sync = this.#members.own.sync && this.#node.state.learner.membership.voters.length <= 2;
+    const settings = { ...this.#settings, data_dir, is_sync };
     const onExit = (cause: string): void => {
       this.#uploader = undefined;
       this.#node.snapshots.release();
@@ -506,7 +494,10 @@ export class NodeBackup {
     if (this.#error !== '') {
       found.set(this.#error.split(':')[0] ?? '', {
         text: `The backup is failing: ${this.#error}.`,
-        advice: 'The service continues, and the leader retries.',
+        advice:
+          this.is_sync && this.#node.state.learner.membership.voters.length === 1
+            ? 'The leader retries, and responses wait for it. To respond without a backup, add --backup-async.'
+            : 'The service continues, and the leader retries.',
       });
     }
     if (this.#check_error !== '') {

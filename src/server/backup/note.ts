@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import { hasCode } from '../../common/errors.js';
 import { readWholeFile } from '../../common/file-io.js';
 import { disk, unreadable } from '../../journal/storage.js';
+import type { AgentOptions } from '../../options/options.js';
 
 /**
  * A node's record of its backup. Whether it may continue a timeline also depends on a comparison with its
@@ -35,6 +36,15 @@ export function noteAtStart(note: BackupNote, url: string | undefined): BackupNo
   }
   if (note.url === undefined || note.url === url) return { ...note, url };
   return { url, may_replace: note.is_stored !== true && note.may_replace !== false };
+}
+
+/** Returns why a node with this note must not start with these options. A witness never uploads. */
+export function whyBackupIsMissing(
+  { url }: BackupNote,
+  { backup, backup_off, witness }: Pick<AgentOptions, 'backup' | 'backup_off' | 'witness'>,
+): string | undefined {
+  if (url === undefined || backup !== undefined || backup_off === true || witness === true) return undefined;
+  return `--backup-to: missing, but this node was backed up to ${url}. Add it again, or add --backup-off to run without a backup`;
 }
 
 export const NOTE_FILE = 'backup.json';

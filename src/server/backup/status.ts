@@ -12,7 +12,7 @@ export interface BackupStatus {
   readonly lag_ms: number;
   readonly restorable_from_at_ms: number | null;
   readonly verified_at_ms: number | null;
-  /** Absent if the backup is not known to be on this machine, and in releases up to 0.5.0. */
+  /** Absent if the backup is not known to be on this machine. */
   readonly placement?: BackupPlacement | undefined;
   /** Each problem with its remedy. The backup is healthy if there is none. */
   readonly problems: readonly BackupProblem[];

@@ -74,10 +74,8 @@ export function uploadSource(
     // Responses may wait for the upload, so it does not wait for the barrier. One that is never chosen proves
     // nothing.
     logHash: (end, uploaded) =>
-      Promise.resolve(
-        hashCovering(learner.log_hashes ?? [], end) ?? hashOfBarrier(proposeBarrier(node, uploaded)),
-      ),
-    logHashes: () => Promise.resolve(learner.log_hashes?.flatMap(({ hashes }) => hashes) ?? []),
+      Promise.resolve(hashCovering(learner.log_hashes, end) ?? hashOfBarrier(proposeBarrier(node, uploaded))),
+    logHashes: () => Promise.resolve(learner.log_hashes.flatMap(({ hashes }) => hashes)),
     snapshot: (after, may_save) => snapshots.forBackup(entryOf(after), may_save),
     repair: () => snapshots.attachments.verify(),
     hold: (entry) => {
@@ -96,7 +94,7 @@ export function uploadSource(
  * an earlier one.
  */
 export function reserveLogHashes(node: UploadSourceOptions, uploaded: number): void {
-  const used = node.state.learner.log_hashes?.at(-1)?.hashes.length ?? WINDOW_ENTRIES;
+  const used = node.state.learner.log_hashes.at(-1)?.hashes.length ?? WINDOW_ENTRIES;
   if (used > WINDOW_ENTRIES / 2) proposeBarrier(node, uploaded);
 }
 

@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { packageDirectory } from '../../common/version.js';
 import { readWholeText } from '../../common/file-io.js';
+import { textWithoutArguments } from '../../common/command-arguments.js';
 import type { AgentStatus } from '../monitoring/status.js';
 import { json, type Answer, type Route, type Routes } from './routes.js';
 import { publicText } from '../monitoring/conditions.js';
@@ -54,7 +55,7 @@ export function stateRoutes(status: () => AgentStatus, whyNotReady?: () => Condi
       const condition = whyNotReady?.();
       const body = is_guarded
         ? { ready, ...(condition && { reason: publicText(condition) }) }
-        : { ready, reason, leader, entries, pair };
+        : { ready, reason: reason && textWithoutArguments(reason), leader, entries, pair };
       return json(ready ? 200 : 503, body);
     }),
     '/primary': reading('everybody', () => {
@@ -62,7 +63,7 @@ export function stateRoutes(status: () => AgentStatus, whyNotReady?: () => Condi
       const primary = ready && (kept === undefined ? role === 'leader' : kept.runs_on === address);
       return json(primary ? 200 : 503, { primary });
     }),
-    '/status': { ...reading('read', () => json(200, status())), quotes_commands: true },
+    '/status': { ...reading('monitor', () => json(200, status())), quotes_commands: true },
   };
 }
 
@@ -77,13 +78,13 @@ export function viewRoutes({ cluster, metrics }: Views): Routes {
   return {
     '/cluster': {
       methods: ['GET'],
-      open_to: 'read',
+      open_to: 'monitor',
       quotes_commands: true,
       answer: async () => ({ code: 200, type: 'application/json', body: await cluster() }),
     },
     '/metrics': {
       methods: ['GET'],
-      open_to: 'read',
+      open_to: 'monitor',
       answer: async () => ({ code: 200, ...(await metrics()) }),
     },
   };

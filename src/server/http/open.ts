@@ -8,7 +8,8 @@ import { numericAddress } from '../../net/agents/peer-resolver.js';
 import { errorCode } from '../../common/errors.js';
 import { limitedLog, type Log } from '../../common/logging.js';
 import { clientServers } from '../../cluster/endpoint/listening.js';
-import { HttpAddressError, type AgentOptions } from '../../options/options.js';
+import { ListenError } from '../../net/common/listen-error.js';
+import type { AgentOptions } from '../../options/options.js';
 import { afterTimeout } from '../../common/platform.js';
 import type { Security } from '../../cluster/endpoint/security.js';
 import type { AgentStatus } from '../monitoring/status.js';
@@ -39,7 +40,7 @@ export interface HttpParts {
 }
 
 /**
- * Starts the node's HTTP server if `--http` is set. Rejects with an HttpAddressError if the address is
+ * Starts the node's HTTP server if `--http` is set. Rejects with a ListenError if the address is
  * unavailable.
  */
 export async function openHttp(parts: HttpParts): Promise<HttpServer | undefined> {
@@ -51,24 +52,30 @@ export async function openHttp(parts: HttpParts): Promise<HttpServer | undefined
     ...viewRoutes(monitor),
     ...parts.routes,
   };
-  const { http_names: names = [], http_idle_ms: idle_ms } = options;
+  const { http, http_names = [], http_idle_ms: idle_ms } = options;
   const { guard } = security;
   const limited = limitedLog(log, () => performance.now());
   const place = await numericAddress(options.http, options.lookup).catch((error: unknown) => {
     const why = error instanceof Error ? errorCode(error) : String(error);
     const text = `--http: cannot resolve ${options.http?.address} (${why})`;
-    throw new HttpAddressError(text, { cause: error });
+    throw new ListenError(why, text, error);
   });
-  const requests = newRequests(parts, options.http);
+  const names = (): string[] => [
+    http.address,
+    ...parts.state.learner.membership.members.map(({ address }) => address.address),
+    hostname(),
+    ...http_names,
+    ...(guard?.names ?? []),
+  ];
+  const requests = newRequests(parts, names);
   return serveHttp(place, routes, { guard, requests, names, idle_ms, max_connections, log: limited });
 }
 
 function newRequests(
   { options, state, security, own, max_connections }: HttpParts,
-  http: Address,
+  names: () => string[],
 ): RequestHandler {
   const { guard } = security;
-  const members = (): Address[] => state.learner.membership.members.map(({ address }) => address);
   const passFor = (right: Right): NodeCredentials | undefined =>
     guard && new NodeCredentials(options.data_dir, idOfAgent(state.config.self), right, () => guard.keyring);
   const passes = { read: passFor('read'), write: passFor('write') };
@@ -78,7 +85,6 @@ function newRequests(
     servers: () => clientServers(own, state),
     credentials: async (right) => (await passes[right]?.path()) ?? '',
   });
-  const { http_names = [] } = options;
   return new RequestHandler({
     max_open: max_connections,
     streams: new OpenStreams({
@@ -87,11 +93,6 @@ function newRequests(
       after: afterTimeout,
     }),
     forwarder: options.http_requests === true ? forwarder : undefined,
-    names: () => [
-      ...[http, ...members()].map(({ address }) => address),
-      hostname(),
-      ...http_names,
-      ...(guard?.names ?? []),
-    ],
+    names,
   });
 }

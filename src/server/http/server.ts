@@ -6,7 +6,8 @@
  *
  * - Authorization precedes the route. With a cluster key, every route that is not public needs a token.
  *   Without one, the operators' routes are served only to the node's own machine, and never to another site's
- *   page.
+ *   page. A request without a token must use one of the node's own names.
+ * - The requests of one connection are served one at a time, in order.
  * - An error in a route becomes a 500 response, and does not stop the node.
  * - Clients cannot delay the protocol or a shutdown for long: connections are limited, a long body yields to
  *   the event loop between its chunks, and `close` ends all connections after a grace period.
@@ -19,9 +20,12 @@ import { formatAddress, type Address } from '../../core/types/address.js';
 import type { AuthConfig } from '../../net/common/auth-config.js';
 import { isLocal } from '../../net/common/hosts.js';
 import type { Log } from '../../common/logging.js';
-import { HttpAddressError } from '../../options/options.js';
-import { withoutArguments } from '../../process/command-arguments.js';
+import { errorCode } from '../../common/errors.js';
+import { ListenError } from '../../net/common/listen-error.js';
+import { withoutArguments } from '../../common/command-arguments.js';
+import { withoutQuotedValues } from '../../common/quoted-values.js';
 import { HttpConnections } from './connections.js';
+import { inOrder } from './pipelining.js';
 import { bearerToken, TokenCheck } from './token-check.js';
 import { whyNotFromPage, whyNotUnderName } from './cross-site.js';
 import { allowed, json, type Answer, type RequestRoutes, type Route, type Routes } from './routes.js';
@@ -55,7 +59,7 @@ export interface HttpOptions {
   /** Idle timeout of connections. */
   readonly idle_ms?: number | undefined;
   /** Accepted host names, in addition to IP addresses. */
-  readonly names?: readonly string[] | undefined;
+  readonly names?: () => readonly string[];
   readonly log?: Log;
 }
 
@@ -65,7 +69,7 @@ export interface HttpServer {
   close(): Promise<void>;
 }
 
-/** Starts an HTTP server for the routes. Rejects with an HttpAddressError if the address is unavailable. */
+/** Starts an HTTP server for the routes. Rejects with a ListenError if the address is unavailable. */
 export async function serveHttp(
   address: Address,
   routes: Routes,
@@ -74,7 +78,7 @@ export async function serveHttp(
   const {
     guard,
     requests,
-    names = [],
+    names = () => [],
     idle_ms = HTTP_IDLE_MS,
     max_connections = MAX_CONNECTIONS,
     log,
@@ -86,13 +90,13 @@ export async function serveHttp(
       `HTTP connection limit of ${max_connections} reached; closing the connection that has been idle longest`,
     ),
   );
-  const serve = (request: IncomingMessage, response: ServerResponse): void => {
+  const serve = inOrder((request, response) => {
     const { answered } = connections.serve(check?.below(request.socket) ?? request.socket, request);
     void answerTo(request, response, { routes, requests, check, names }).then((answer) => {
       answered();
       send(response, answer);
     });
-  };
+  });
   const server = createServer({ keepAliveTimeout: idle_ms }, serve);
   // Handle `Expect: 100-continue` here, so that an unacceptable request is rejected before its body is sent.
   server.on('checkContinue', serve);
@@ -112,7 +116,7 @@ interface Served {
   readonly routes: Routes;
   readonly requests: RequestRoutes | undefined;
   readonly check: TokenCheck | undefined;
-  readonly names: readonly string[];
+  readonly names: () => readonly string[];
 }
 
 async function answerTo(
@@ -122,10 +126,11 @@ async function answerTo(
 ): Promise<Answer> {
   const { method = '', url = '', headers } = request;
   const [path = '', query] = url.split('?', 2);
+  const has_token = check !== undefined && bearerToken(headers) !== undefined;
   if (requests?.serves(path) === true) {
     return requests
       .answer(request, response, path, {
-        has_token: check !== undefined && bearerToken(headers) !== undefined,
+        has_token,
         refusalTo: (role) => check?.refusalTo(request, role),
       })
       .catch((error: unknown) =>
@@ -134,34 +139,47 @@ async function answerTo(
   }
   const route = Object.hasOwn(routes, path) ? routes[path] : undefined;
   // Unknown paths need a role too, so that an unauthorized client cannot list the routes.
-  const open_to = route?.open_to ?? 'read';
+  const open_to = route?.open_to ?? 'monitor';
   const refusal =
-    check === undefined ? refusalWithoutKey(request, open_to, names) : check.refusalTo(request, open_to);
+    check === undefined ? refusalWithoutKey(request, open_to) : check.refusalTo(request, open_to);
   if (refusal !== undefined) return refusal;
   if (route === undefined) return notFound(path, [...Object.keys(routes), ...(requests?.paths ?? [])]);
-  const route_method = method === 'HEAD' ? 'GET' : method;
+  const route_method = method.replace('HEAD', 'GET');
   if (!route.methods.includes(route_method)) {
     const allow = allowed(route.methods);
     return json(405, { error: `method ${method} is not allowed for ${path}; use ${allow}` }, { allow });
   }
   try {
+    const denial = open_to === 'everybody' ? undefined : whyRebound(headers.host, has_token, names);
+    if (denial !== undefined) return json(403, { error: denial });
     const answer = await route.answer({
       method: route_method,
       path,
       query: new URLSearchParams(query),
       headers,
     });
-    return route.quotes_commands === true ? filterCommands(answer, request, check) : answer;
+    return route.quotes_commands === true ? filterStatus(answer, request, check) : answer;
   } catch (error) {
     // A failing route must not crash the node.
     return json(500, { error: `cannot generate the response: ${(error as Error).message}` });
   }
 }
 
-/** Removes the arguments of commands, unless the client is an operator or the node has no key. */
-function filterCommands(answer: Answer, request: IncomingMessage, check: TokenCheck | undefined): Answer {
-  if (check?.refusalTo(request, 'operate') === undefined || typeof answer.body !== 'string') return answer;
-  return { ...answer, body: withoutArguments(answer.body) };
+/** A page can rebind its own name to this node, but it has no token, and cannot omit the Host header. */
+function whyRebound(
+  host: string | undefined,
+  has_token: boolean,
+  names: Served['names'],
+): string | undefined {
+  return has_token || host === undefined ? undefined : whyNotUnderName(host, names());
+}
+
+/** Removes the arguments of commands and the users' values, unless the client's role permits them. */
+function filterStatus(answer: Answer, request: IncomingMessage, check: TokenCheck | undefined): Answer {
+  const is_operator = check !== undefined && check.refusalTo(request, 'operate') === undefined;
+  if (is_operator || typeof answer.body !== 'string') return answer;
+  const may_read_log = check?.refusalTo(request, 'app') === undefined;
+  return { ...answer, body: withoutArguments(may_read_log ? answer.body : withoutQuotedValues(answer.body)) };
 }
 
 /**
@@ -171,11 +189,10 @@ function filterCommands(answer: Answer, request: IncomingMessage, check: TokenCh
 function refusalWithoutKey(
   { socket, headers }: IncomingMessage,
   open_to: Route['open_to'],
-  names: readonly string[],
 ): Answer | undefined {
   if (open_to !== 'operate') return undefined;
   const denial = isLocal(socket)
-    ? (whyNotFromPage(headers) ?? whyNotUnderName(headers.host, names))
+    ? whyNotFromPage(headers)
     : 'a node without a key serves this path only to its own machine';
   return denial === undefined ? undefined : json(403, { error: denial });
 }
@@ -215,7 +232,7 @@ function listen(server: Server, { address, port }: Address): Promise<void> {
     // The listener stays registered, so that a later server error does not crash the node.
     server.on('error', (error: Error) => {
       const text = `--http: cannot listen on ${formatAddress({ address, port })}: ${error.message}`;
-      reject(new HttpAddressError(text, { cause: error }));
+      reject(new ListenError(errorCode(error), text, error));
     });
     server.listen(Number(port), address, resolve);
   });

@@ -11,7 +11,7 @@ import type { Plots, SelfReport } from './self-report.js';
 export interface ClusterView {
   /** The ID of the reporting member. */
   readonly asked: number;
-  /** The cluster's name for `paxosd setup`, if that member runs as `paxosd@NAME`. Releases up to 1.0.0 omit it. */
+  /** The cluster's name for `paxosd setup`, if that member runs as `paxosd@NAME`. */
   readonly name?: string | undefined;
   /** Null if no leader is known. */
   readonly leader: number | null;
@@ -26,7 +26,7 @@ export interface ClusterView {
   readonly kept: KeptView | null;
   /** The requests to the log. With a managed program they are paxosd's own. */
   readonly plots: Plots;
-  /** The responses of a managed program, and their wait for replication. Releases up to 0.5.0 omit it. */
+  /** The responses of a managed program, and their wait for replication. */
   readonly client_plots?: Plots;
   /** Newest first. */
   readonly events: readonly EventView[];
@@ -35,6 +35,8 @@ export interface ClusterView {
    * problem.
    */
   readonly versions: readonly string[];
+  /** What audits have shown about the application's states; absent if no member takes part in them. */
+  readonly audit?: AuditView | undefined;
   /** A note if another voter would be a much faster leader. With a managed program, `kept` has such a note. */
   readonly placement?: string | undefined;
   /** Summary of the application's alarms; empty if there are none. */
@@ -43,17 +45,30 @@ export interface ClusterView {
   readonly calls: string;
   /** Summary of the continuous backup; absent if there is none. */
   readonly backup?: string;
-  /** The same as fields. Releases up to 0.5.0 omit it. */
+  /** The same as fields. */
   readonly backup_state?: BackupView;
   /** Current problems, most severe first. */
   readonly troubles: readonly Problem[];
+}
+
+export interface AuditView {
+  /** The latest entry at which states were equal, and the IDs of the members that report this; null if none does. */
+  readonly equal: {
+    readonly entry: number;
+    readonly age_ms: number;
+    readonly members: readonly number[];
+  } | null;
+  /** The same in sentences, with the other members and why they were not compared. */
+  readonly text: string;
+  /** The followers that were repaired. */
+  readonly notes: readonly string[];
 }
 
 export interface MemberView {
   readonly id: number;
   readonly address: string;
   readonly role: Role;
-  /** As in `MemberStatus`. Releases up to 0.4.0 omit both. */
+  /** As in `MemberStatus`. */
   readonly demoted?: true | undefined;
   readonly witness?: true | undefined;
   /** A description of its activity, for display. */
@@ -64,7 +79,7 @@ export interface MemberView {
   /** Whether it is known to be caught up. */
   readonly keeps_up: boolean;
   readonly leads: boolean;
-  /** Its lag in entries; null if it has not reported. */
+  /** Its lag in entries; null if that is unknown. */
   readonly behind: number | null;
   readonly last_heard_ms_ago: number | null;
   readonly release: string | null;
@@ -79,7 +94,7 @@ export interface MemberView {
 export interface KeptView extends Omit<KeptStatus, 'runs_on'>, ProgramNotes {
   /** The ID of the primary; null if the program is not running. */
   readonly member: number | null;
-  /** The primary's causes of slow responses, each with a remedy. Releases up to 0.5.0 omit it. */
+  /** The primary's causes of slow responses, each with a remedy. */
   readonly costly?: readonly string[];
   /** The last failover in a sentence; absent if the reporting node knows of none. */
   readonly last_failover?: string;

@@ -11,7 +11,7 @@
 import { isBehind, target } from '../../core/liveness/catchup.js';
 import { hasReadyApp, knownLeader } from '../../core/liveness/election.js';
 import type { AgentState } from '../../core/state/state.js';
-import { runsActiveVersion } from '../../core/state/versions.js';
+import { isAppAbsent, isAppAhead, runsActiveVersion } from '../../core/state/versions.js';
 import { memberAt } from '../../core/types/membership.js';
 import {
   lacksApplication,
@@ -41,6 +41,8 @@ export interface ConditionInputs {
   readonly peers?: Condition | undefined;
   /** `BackupSync.condition`. */
   readonly backup_sync?: Condition | undefined;
+  /** `whyAwaitingVoter`. */
+  readonly awaiting_voter?: Condition | undefined;
   /** `missingApplication`. */
   readonly missing_app?: Condition | undefined;
   /** Why the leader is not ready, by its own report; empty if it is ready. */
@@ -66,12 +68,23 @@ const CONDITIONS = {
     code: 'disk-full',
     text: 'the data volume is full, so this node exits when its journal grows. Free space on it',
   },
+  app_ahead: {
+    code: 'app-diverged',
+    text:
+      "the application's state covers more entries than the log has, so it belongs to another log. " +
+      'Move its database away, and restart it',
+  },
+  app_adopted: {
+    code: 'app-diverged',
+    text: "its application has adopted the leader's state, and needs a write and an audit to confirm it",
+  },
   // As on a restored node that was started without its former flags.
   app_missing: {
     code: 'app-missing',
     text:
       'the cluster has an application, but this node runs none: ' +
-      'start it with --app, or with --run, --keep and --front, like the others',
+      'start it with --app, or with --run, --keep and --front, like the others, or connect the external application. ' +
+      'A cluster that has never had one needs --echo after a restore or an upgrade from 1.x',
   },
 } as const satisfies Record<string, Condition>;
 
@@ -89,6 +102,8 @@ export function conditionsOf(state: AgentState, inputs: ConditionInputs): Blocki
   const is_behind = state.catchup.installs || target(state) - state.learner.committed >= CAUGHT_UP_ENTRIES;
   add(is_behind && CONDITIONS.replica_behind, 'promote');
   add(replacementCondition(inputs.app, true), 'promote');
+  // Last, so that it hides no fault of a new node from `paxosd setup`.
+  add(inputs.awaiting_voter, 'serve');
   return conditions;
 }
 
@@ -112,9 +127,13 @@ function addClusterConditions(state: AgentState, inputs: ConditionInputs, add: A
   add(inputs.backup_sync, 'serve');
   if (is_leader) {
     add(inputs.version, 'serve');
-    add(!config.has_app && learner.active_version !== undefined && CONDITIONS.app_missing, 'serve');
+    add(isAppAbsent(state) && (inputs.app.condition ?? CONDITIONS.app_missing), 'serve');
+    add(isAppAhead(state) && CONDITIONS.app_ahead, 'serve');
     add(inputs.app.condition, 'serve');
-  } else addFollowerConditions(inputs, add);
+  } else {
+    add(has_leader && !isBehind(state) && isAppAhead(state) && CONDITIONS.app_ahead, 'serve', 'lead');
+    addFollowerConditions(inputs, add);
+  }
 }
 
 function addFollowerConditions(
@@ -151,6 +170,8 @@ function addReplacementConditions(state: AgentState, inputs: ConditionInputs, ad
   add(inputs.missing_app, ...lead, 'stay-leader');
   // `hasReadyApp` counts entries, and a slow application may need many minutes for those that it permits.
   add(app.is_everywhere && inputs.is_app_lagging === true && CONDITIONS.app_behind, ...lead, 'stay-leader');
+  // Any other doubt is in `inputs.version`.
+  add(state.clients.answers.is_doubted === true && CONDITIONS.app_adopted, 'lead');
   add(!has_ready_app && { code: 'app-starting', text: `${app.consumer.subject} is not ready` }, 'lead');
 }
 
@@ -169,6 +190,7 @@ const PUBLIC_CODES: ReadonlySet<ConditionCode> = new Set([
   'no-leader',
   'catching-up',
   'demoted',
+  'awaiting-voter',
   'connection-limit',
   'program-stopped',
 ] as const);
@@ -186,7 +208,9 @@ export function missingApplication(
 ): Condition | undefined {
   if (!lacksApplication(state, app)) return undefined;
   const voters = state.learner.membership.voters.map((voter) => stateOf(voter));
-  return voters.some(({ is_present, version }) => is_present && version !== undefined)
+  return voters.some(
+    (peer) => peer.is_present && (peer.version !== undefined || peer.has_external_app === true),
+  )
     ? CONDITIONS.app_missing
     : undefined;
 }

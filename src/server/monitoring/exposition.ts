@@ -1,4 +1,4 @@
-import type { Metric as LibraryMetric, Registry } from 'prom-client';
+import type { Metric as LibraryMetric, Registry } from '@prometheus-io/client';
 import { BOUNDS_S, type Durations } from '../../common/durations.js';
 
 export type Labels = Readonly<Record<string, string>>;
@@ -29,25 +29,28 @@ const SHORTEST_S = 0.0001;
 const LONGEST_S = 10;
 const EXPORTED_BOUNDS = /^(1|25|5)0*$/;
 
-/** Default Node.js metrics that are gauges but have the suffix of a counter. */
+/** Default Node.js metrics whose names break the conventions of Prometheus. */
 const MISNAMED = [
   'nodejs_active_handles_total',
   'nodejs_active_requests_total',
   'nodejs_active_resources_total',
+  'nodejs_eventloop_utilization_histogram',
+  'nodejs_eventloop_utilization_summary',
 ];
 
-type Library = typeof import('prom-client');
+type Library = typeof import('@prometheus-io/client');
 
 let library: Promise<{ readonly made: Library; readonly platform: Registry }> | undefined;
 
 /**
- * Loads prom-client on the first scrape. Most nodes are never scraped, and loading starts event loop
+ * Loads the library on the first scrape. Most nodes are never scraped, and loading starts event loop
  * monitoring.
  */
 async function load(): Promise<{ readonly made: Library; readonly platform: Registry }> {
-  const made = await import('prom-client');
+  const made = await import('@prometheus-io/client');
   const platform = new made.Registry();
-  made.collectDefaultMetrics({ register: platform });
+  // The utilization is not exported, and sampling it would wake an idle node ten times per second.
+  made.collectDefaultMetrics({ register: platform, eventLoopUtilizationTimeout: 2 ** 30 });
   for (const name of MISNAMED) platform.removeSingleMetric(name);
   return { made, platform };
 }
@@ -69,7 +72,7 @@ function register({ Counter, Gauge }: Library, registry: Registry, metric: Metri
   const { name, help } = metric;
   if (metric.type === 'histogram') return registry.registerMetric(histogram(metric));
   const { values } = metric;
-  // prom-client would export a 0 without labels.
+  // The library would export a 0 without labels.
   if (values.length === 0) return;
   const options = { name, help, registers: [registry], labelNames: Object.keys(values[0]?.labels ?? {}) };
   if (metric.type === 'counter') {
@@ -82,7 +85,7 @@ function register({ Counter, Gauge }: Library, registry: Registry, metric: Metri
 }
 
 /**
- * prom-client's Histogram cannot import existing counts, so this builds the minimal object that a registry
+ * The library's Histogram cannot import existing counts, so this builds the minimal object that a registry
  * accepts.
  */
 function histogram({ name, help, durations }: Metric & { type: 'histogram' }): LibraryMetric {

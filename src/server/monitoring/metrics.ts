@@ -41,6 +41,7 @@ export function metricsOf(sources: MetricSources): Metric[] {
     ...members(sources.list),
     ...storage(sources),
     ...application(sources.status),
+    ...audits(sources.status),
     ...alarms(sources),
     ...calls(sources.status),
     ...keptProgram(sources),
@@ -210,10 +211,10 @@ function info(name: string, help: string, version: string | null | undefined): M
   return [{ type: 'gauge', name: `paxosd_${name}`, help, values }];
 }
 
-function application({ app, deciding: active = null, rollout, entries }: AgentStatus): Metric[] {
+function application({ app, audit, deciding: active = null, rollout, entries }: AgentStatus): Metric[] {
   const is_standby = active !== null && app.version !== undefined && app.version !== active;
   const is_blocked = 'obstacle' in app && app.obstacle !== null;
-  const differs = 'differs_at' in app && app.differs_at !== undefined;
+  const differs = ('differs_at' in app && app.differs_at !== undefined) || Boolean(audit?.doubt);
   return [
     ...info(
       'application_info',
@@ -238,7 +239,7 @@ function application({ app, deciding: active = null, rollout, entries }: AgentSt
     ),
     gauge(
       'application_differs',
-      'Whether a response of the application differs from the one that clients received.',
+      'Whether the state or a response of the application differs from that of another node.',
       differs,
     ),
     gauge(
@@ -249,6 +250,24 @@ function application({ app, deciding: active = null, rollout, entries }: AgentSt
     ...('restarts' in app
       ? [counter('application_restarts_total', 'Restarts of the application after it exited.', app.restarts)]
       : []),
+  ];
+}
+
+function audits({ audit }: AgentStatus): Metric[] {
+  if (audit === undefined) return [];
+  const { equal, repairs } = audit;
+  return [
+    gauge(
+      'audit_equal_entry',
+      "The entry of the last audit in which this node's state was equal to another's; 0 if none since its start.",
+      equal?.entry ?? 0,
+    ),
+    gauge(
+      'audit_equal_timestamp_seconds',
+      "Unix time of the last audit in which this node's state was equal to another's; 0 if none since its start.",
+      equal === null ? 0 : Math.round((Date.now() - equal.age_ms) / 1000),
+    ),
+    counter('audit_repairs_total', 'Wrong or damaged states that this node has rebuilt.', repairs),
   ];
 }
 
@@ -307,11 +326,6 @@ function keptProgram({ status, kept }: MetricSources): Metric[] {
       kept.epoch,
     ),
     gauge('kept_bytes', "Size of this node's replica of the program's files.", kept.bytes),
-    gauge(
-      'kept_wal_bytes',
-      'Size of the -wal files of --keep FILE on the primary, which grow while a transaction or reader stays open; 0 with --keep DIR.',
-      kept.wal_bytes,
-    ),
     gauge(
       'kept_healthy',
       'Whether the managed program runs on this node and passed its last health check, if it has one.',

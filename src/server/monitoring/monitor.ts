@@ -24,7 +24,7 @@ import { UnitWatch } from './unit-watch.js';
 import { StatusCollector } from './status-collector.js';
 import type { Condition } from '../../cluster/conditions/condition.js';
 import { atEveryTick } from '../../common/ticks.js';
-import { hasDefaultRetry, sharedSettings, type SharedOptions } from './shared-settings.js';
+import { sharedSettings, type SharedOptions } from './shared-settings.js';
 
 const TICK_MS = 1_000;
 
@@ -155,8 +155,7 @@ export class Monitor {
 
   get report(): SelfReport {
     const status = this.#options.status();
-    const { ready, reason, entries, uptime_ms, clients, journal, app, security, kept, alarms, calls } =
-      status;
+    const { ready, reason, entries, uptime_ms, clients, journal, app, kept, alarms, calls } = status;
     const { code, suggestion } = this.#options.whyNotReady() ?? {};
     const program = this.#options.kept();
     const { majority_round_trip_ms, wrong_sources } = this.#options.peers;
@@ -174,11 +173,11 @@ export class Monitor {
       disk: this.#disk,
       flush_ms: this.#history.slowestFlush_ms(FLUSH_S),
       differs_at: ('differs_at' in app ? app.differs_at : undefined) ?? null,
+      ...(status.audit && { audit: status.audit }),
       invalid_response: invalid_response && describeInvalidResponse(invalid_response),
       snapshot_fault,
       save_failure,
       backlog: this.#backlog_watch.backlog,
-      is_open: security?.is_open ?? false,
       unit: this.#unit_watch.unit,
       ...(this.#unit_watch.is_disabled && { is_unit_disabled: true }),
       kept: kept ?? null,
@@ -188,7 +187,6 @@ export class Monitor {
       settings: sharedSettings(this.#options.state.config, this.#options.settings, program),
       fronts: program?.fronts,
       proxy_address: program?.proxy_address,
-      ...(hasDefaultRetry(program) && { has_default_retry: true }),
       majority_round_trip_ms,
       ...(wrong_sources.length > 0 && { wrong_sources }),
       seconds: this.#history.seconds,

@@ -4,6 +4,7 @@ import type { ClientListener } from '../../net/clients/client-listener.js';
 import type { Watches } from '../../driver/watches.js';
 import type { Counters } from '../../common/counters.js';
 import { NO_ALARMS } from '../../app/time/format.js';
+import type { Audits } from '../../app/audit/audits.js';
 import type { AppSummary } from '../../app/runtime/app-summary.js';
 import type { Application } from '../../app/runtime/application.js';
 import type { Comparison } from '../../app/runtime/divergence/comparison.js';
@@ -25,16 +26,19 @@ import { conditionsOf, missingApplication, whyNotReady } from './conditions.js';
 import type { BlockingCondition, Condition } from '../../cluster/conditions/condition.js';
 import { knownLeader } from '../../core/liveness/election.js';
 import { phaseOf } from '../../cluster/program/program-phase.js';
+import { whyAwaitingVoter } from '../../cluster/members/second-voter.js';
 import { APPLICATION } from '../../options/consumer.js';
 
 /** The components that contribute to a node's status. */
 export interface NodeSources {
+  readonly options: { readonly awaits_voter?: boolean };
   readonly journal: Journal;
   readonly peers: Peers;
   readonly backup_sync: { readonly condition: Condition | undefined } | undefined;
   readonly snapshots: NodeSnapshots;
   readonly application: Application;
   readonly comparison: Comparison;
+  readonly audits: Audits | undefined;
   readonly versions: Pick<Versions, 'condition' | 'rollout'>;
   readonly monitor: Pick<Monitor, 'is_disk_full' | 'is_app_lagging'>;
   /** Returns this node's view of the members. */
@@ -61,6 +65,7 @@ export function nodeConditions(state: AgentState, sources: NodeSources): Blockin
     version: versions.condition,
     peers: peers.condition,
     backup_sync: backup_sync?.condition,
+    awaiting_voter: whyAwaitingVoter(state.learner.membership, sources.options),
     missing_app: missingApplication(state, summary, (peer) => peers.peerState(peer)),
     leader_reason: leader === undefined ? undefined : peers.notReadyReasonOf(leader),
     is_primary: phaseOf(sources.replication.own ?? {}) !== 'replica',
@@ -74,7 +79,7 @@ export function nodeConditions(state: AgentState, sources: NodeSources): Blockin
 export function nodeStatus(state: AgentState, sources: NodeSources): AgentStatus {
   const { peers, snapshots, listener, watches, replication, due, calls } = sources;
   const { security, refused, started_ms } = sources;
-  const { trust, is_open } = security;
+  const { trust } = security;
   const { keys = {}, plain = [], anonymous = [] } = listener.connection_counts ?? {};
   const list = sources.list();
   const kept = replication.status;
@@ -86,6 +91,7 @@ export function nodeStatus(state: AgentState, sources: NodeSources): AgentStatus
     snapshots: { ...snapshots.status, ...loadProgress(sources.application.summary) },
     reason: whyNotReady(nodeConditions(state, sources), kept)?.text,
     app: sources.application.summary,
+    audit: sources.audits?.status,
     versions: versionLines(list),
     rollout: sources.versions.rollout,
     kept,
@@ -96,7 +102,6 @@ export function nodeStatus(state: AgentState, sources: NodeSources): AgentStatus
     watches: watches.size,
     security: {
       key: trust?.keyring.keys[0].name ?? null,
-      is_open,
       keys,
       plain,
       anonymous,
@@ -141,7 +146,7 @@ export function statusInRecovery(state: AgentState, started_ms: number): AgentSt
     calls: undefined,
     connections: 0,
     watches: 0,
-    security: { key: null, is_open: false, keys: {}, plain: [], anonymous: [], isSealed: () => false },
+    security: { key: null, keys: {}, plain: [], anonymous: [], isSealed: () => false },
     refused: {},
     uptime_ms: Math.round(performance.now() - started_ms),
     version: VERSION,

@@ -1,6 +1,6 @@
 /** A problem, its remedy and an optional command for the operator. */
 export interface Problem {
-  /** The label in `paxosd_problems`, which `problemsOf` adds. Releases up to 0.5.0 omit it. */
+  /** The label in `paxosd_problems`, which `problemsOf` adds. */
   readonly code?: string;
   readonly text: string;
   readonly advice: string;

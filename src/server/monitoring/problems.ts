@@ -10,6 +10,7 @@ import { durationText } from '../../core/types/duration.js';
 import {
   CAUGHT_UP_ENTRIES,
   foreignClusters,
+  keepsUp,
   type MemberList,
   type MemberStatus,
 } from '../../cluster/members/member-list.js';
@@ -22,12 +23,14 @@ import { list as listed } from '../../common/english-list.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import { clusterNameOf, type DiskSpace, type SelfReport } from './self-report.js';
 import type { Problem } from './problem.js';
+import { divergences, REWRITE_WARNING, setAsideStates } from './audit/problems.js';
 import { disksOf } from './format-events.js';
 import { SLOW_FLUSH_SHARE } from './event-log.js';
 import {
   bypassedProxy,
   emptyDirectory,
   unreplicatedDatabases,
+  unreplicatedFiles,
   withoutProgram,
 } from './program/program-problems.js';
 import { markSymptoms } from './problem-causes.js';
@@ -36,7 +39,6 @@ import type { BrokenLink } from '../../cluster/members/link-monitor.js';
 import { phaseOf } from '../../cluster/program/program-phase.js';
 import type { Failover } from '../../cluster/program/failover-history.js';
 import { recurringFailovers, slowService } from './program/failover-problems.js';
-import { unnamedVersion } from './unnamed-version.js';
 
 /** Warn below this fraction of free space, because a full disk stops the node. */
 const MIN_FREE_SHARE = 0.1;
@@ -69,8 +71,10 @@ const CHECKS: Readonly<Record<string, Check>> = {
   'no-leader': ({ list }) => (list.pair?.state === 'waiting' ? [] : withoutLeader(list)),
   'quorum-disk-full': withoutSpace,
   'program-stopped': ({ list, reports }) => withoutProgram(list, reports),
+  'awaiting-voter': awaitedVoter,
   'directory-empty': ({ reports }) => emptyDirectory(reports),
   'database-unreplicated': ({ reports }) => unreplicatedDatabases(reports),
+  'files-unreplicated': ({ reports }) => unreplicatedFiles(reports),
   'proxy-bypassed': ({ reports }) => bypassedProxy(reports),
   'member-absent': forEachMember(absence),
   'no-failover': ({ list }) => withoutEligibleReplica(list),
@@ -82,8 +86,8 @@ const CHECKS: Readonly<Record<string, Check>> = {
   'link-broken': linkProblems,
   'member-slow': ({ list }) => slowMembers(list),
   'member-behind': forEachMember(lag),
-  'app-diverged': forEachMember(divergence),
-  'app-unnamed': ({ list }) => unnamedVersion(list),
+  'app-diverged': divergences,
+  'state-set-aside': setAsideStates,
   'app-invalid-response': forEachMember(invalidResponse),
   'app-snapshot': forEachMember(snapshotFault),
   'app-save-failed': forEachMember(saveFailure),
@@ -100,7 +104,6 @@ const CHECKS: Readonly<Record<string, Check>> = {
   'log-time-ahead': (inputs) => logTime(leaderReport(inputs)?.alarms.time_ahead_ms),
   'foreign-cluster': ({ list, has_key }) => foreignNodeProblems(list, has_key),
   'change-blocked': ({ list }, command) => stalledChange(list, command),
-  'no-key': ({ reports }) => missingKey(reports.values()),
 };
 
 export const PROBLEM_CODES = Object.keys(CHECKS);
@@ -122,6 +125,17 @@ function forEachMember(check: (member: MemberStatus, ...rest: Parameters<Check>)
 
 function leaderReport({ list, reports }: ProblemInputs): SelfReport | undefined {
   return reports.get(list.leader ?? 0);
+}
+
+function awaitedVoter(inputs: ProblemInputs): Problem[] {
+  if (leaderReport(inputs)?.reason_code !== 'awaiting-voter') return [];
+  const text = 'The new cluster admits no write yet, because only the first machine of --join votes.';
+  return [
+    {
+      text,
+      advice: 'Start the node on another machine. To serve from one disk meanwhile, add --serve-alone.',
+    },
+  ];
 }
 
 function pairProblem(inputs: ProblemInputs): Problem[] {
@@ -171,11 +185,12 @@ function withoutSpace({ list, reports }: ProblemInputs): Problem[] {
   return [{ text, advice: 'Free disk space. Blocked requests then resume or can be retried.' }];
 }
 
-/** Unreachable and slow voters, broken links and pairs have their own reports. */
+/** Unreachable, slow and lagging voters, broken links and pairs have their own reports. */
 function withoutEligibleReplica(list: MemberList): Problem[] {
   const { members, answering, may_fail, pair, broken_links, slow_members } = list;
   const has_spare_voter = answering > quorumSize(members.filter(({ role }) => role === 'voter').length);
   if (may_fail !== 0 || !has_spare_voter || (pair ?? broken_links ?? slow_members) !== undefined) return [];
+  if (members.some(({ catching_up }) => catching_up)) return [];
   if (
     !members.some(({ runs_program, program }) => runs_program === true || phaseOf(program ?? {}) === 'paused')
   ) {
@@ -283,29 +298,35 @@ function absence(member: MemberStatus, inputs: ProblemInputs, command: CommandLi
   // The machine at this address may now hold the restored data, which a replacement would discard.
   if (list.pair?.successor !== undefined) return [];
   const refusal = refusalOf(id);
+  const replacement = replacementAdvice(member, inputs, command);
   if (refusal !== undefined) {
-    return [
-      {
-        text: `The votes of node ${id} are ignored: ${refusal}.`,
-        advice: 'Restore the correct disk or key file, or replace the node at the same address:',
-        command: replacementBySetup(member, inputs) ?? command(`replace ${id} ${address}`),
-      },
-    ];
+    const advice = `Restore its own disk and the correct key file, and restart it.${replacement}`;
+    return [{ text: `The votes of node ${id} are ignored: ${refusal}.`, advice }];
   }
   // A joining member is covered by `stalledChange`.
   if (role === 'joining' || presence === 'here') return [];
   // An excluded member is running, so it needs neither a restart nor a replacement.
   if (list.slow_members?.includes(id) === true || wrongSourceOf(id, inputs) !== undefined) return [];
   if (list.broken_links?.some((link) => link.member === id || link.peer === id) === true) return [];
-  const setup = replacementBySetup(member, inputs);
-  const for_other_machine = setup === undefined ? 'change the first address' : 'add =NEW_HOST';
-  return [
-    {
-      text: `Node ${id} at ${address} ${presence === 'silent' ? 'is unreachable' : 'has never responded'}.`,
-      advice: `Restart it. If its disk is lost, replace the node; for another machine, ${for_other_machine}:`,
-      command: setup ?? command(`replace ${id} ${address}`),
-    },
-  ];
+  const text = `Node ${id} at ${address} ${presence === 'silent' ? 'is unreachable' : 'has never responded'}.`;
+  const unit = inputs.reports.get(list.self)?.unit;
+  if (unit === undefined || !hasOwnMachines(list)) return [{ text, advice: `Restart it.${replacement}` }];
+  const advice = `Restart it.${replacement} To restart it, run this on its machine:`;
+  return [{ text, advice, command: `systemctl restart ${unit}` }];
+}
+
+/**
+ * A replaced node can never return, so this is not the problem's command, which users copy without reading the
+ * condition. Without a quorum, the cluster cannot replace a member.
+ */
+function replacementAdvice(member: MemberStatus, inputs: ProblemInputs, command: CommandLine): string {
+  if (inputs.list.may_fail < 0) return '';
+  const replacement = replacementBySetup(member, inputs) ?? command(`replace ${member.id} HOST:PORT`);
+  return ` Only if its disk is permanently lost, replace the node with "${replacement}".`;
+}
+
+function hasOwnMachines({ members }: MemberList): boolean {
+  return new Set(members.map(({ address }) => readAddress(address)?.address)).size === members.length;
 }
 
 /** `paxosd setup` needs systemd and one machine for each member, and replaces no witness. */
@@ -314,28 +335,17 @@ function replacementBySetup(
   { list, reports }: ProblemInputs,
 ): string | undefined {
   const name = clusterNameOf(reports.get(list.self));
-  const hosts = new Set(list.members.map((member) => readAddress(member.address)?.address));
-  if (name === undefined || witness === true || hosts.size < list.members.length) return undefined;
+  if (name === undefined || witness === true || !hasOwnMachines(list)) return undefined;
   return `paxosd setup ${name} --replace ${readAddress(address)?.address}`;
 }
 
-function lag({ id, address, behind }: MemberStatus, { has_key }: ProblemInputs): Problem[] {
-  if (behind === null || behind < CAUGHT_UP_ENTRIES) return [];
+function lag(member: MemberStatus, { has_key }: ProblemInputs): Problem[] {
+  const { id, address, behind, presence } = member;
+  if (behind === null || keepsUp(member) || presence !== 'here') return [];
   const text = `Node ${id} is ${behind.toLocaleString('en')} entries behind.`;
   const advice =
     'It catches up automatically. If the lag does not decrease, check its disk and network. To wait for it:';
   return [{ text, advice, command: commandsVia(address, has_key)('members --wait') }];
-}
-
-function divergence({ id }: MemberStatus, { reports }: ProblemInputs): Problem[] {
-  const differs_at = reports.get(id)?.differs_at ?? null;
-  if (differs_at === null) return [];
-  const text =
-    `The application on node ${id} diverged at entry ${differs_at}: ` +
-    'its response differs from the one that clients received.';
-  const advice =
-    'It is a different version or is nondeterministic. Start that node with the previous program.';
-  return [{ text, advice }];
 }
 
 function invalidResponse({ id }: MemberStatus, { reports }: ProblemInputs): Problem[] {
@@ -349,12 +359,13 @@ function invalidResponse({ id }: MemberStatus, { reports }: ProblemInputs): Prob
 function snapshotFault({ id }: MemberStatus, { reports }: ProblemInputs): Problem[] {
   const fault = reports.get(id)?.snapshot_fault;
   if (fault === undefined || !isSnapshotFault(fault)) return [];
-  const { text, is_rejected } = SNAPSHOT_FAULTS[fault];
-  const effect = is_rejected
-    ? 'so the node retains its growing log'
-    : 'so the snapshots that replace the log may be incomplete';
-  const advice = `${snapshotRemedy(fault)}. Before you restart a node, read "Unfinished snapshots" in the application reference.`;
-  return [{ text: `The application on node ${id} ${text}, ${effect}.`, advice }];
+  const advice = `${snapshotRemedy(fault)}. See "Unfinished snapshots" in the application reference.`;
+  return [
+    {
+      text: `The application on node ${id} ${SNAPSHOT_FAULTS[fault]}, so the node retains its growing log.`,
+      advice,
+    },
+  ];
 }
 
 function saveFailure({ id }: MemberStatus, { reports }: ProblemInputs): Problem[] {
@@ -394,13 +405,18 @@ function missedWrite({ id }: MemberStatus, { reports }: ProblemInputs): Problem[
   return [{ text: `On node ${id}, ${missed_write}.`, advice }];
 }
 
+const HAS_OWN_PROBLEM: ReadonlySet<SelfReport['reason_code']> = new Set([
+  'too-slow',
+  'awaiting-voter',
+] as const);
+
 /** Reports a member that is not ready, unless another problem has the cause. */
 function notReady({ id, address, behind }: MemberStatus, inputs: ProblemInputs): Problem[] {
   const { leader } = inputs.list;
   const report = inputs.reports.get(id);
   if (report === undefined || leader === null || (behind ?? 0) >= CAUGHT_UP_ENTRIES) return [];
   const { differs_at, reason, reason_code, suggestion } = report;
-  if (reason === null || differs_at !== null || reason_code === 'too-slow') return [];
+  if (reason === null || differs_at !== null || HAS_OWN_PROBLEM.has(reason_code)) return [];
   // A problem of the leader affects all nodes and is reported only once.
   if (id !== leader && leaderReport(inputs)?.ready === false) return [];
   // `withoutProgram` does not cover a member that has lost contact with a running primary.
@@ -428,15 +444,12 @@ function mayWorkElsewhere({ reason_code, kept }: SelfReport, { members }: Member
 }
 
 function notReadyAdvice({ reason_code, kept, suggestion }: SelfReport, is_leader: boolean): string {
-  // The command is shown apart from its remedy, and must not read as the next step in every case.
-  if (suggestion?.command.startsWith('rewrite ') === true) {
-    return (
-      'Use the first remedy that applies. The command below is only for the last one, and can change ' +
-      'results that clients have received.'
-    );
+  if (suggestion?.command.startsWith('rewrite ') === true) return REWRITE_WARNING;
+  if (suggestion?.command.startsWith('accept-version ') === true) {
+    return 'Run the command below only if you expect the differences. A version that misreads the snapshot loses data.';
   }
   if (suggestion?.command.startsWith('skip ') === true) {
-    return 'As a last resort, the command below discards that request permanently. Its client receives an error.';
+    return 'As a last resort, the command below discards that entry permanently, so the application never receives it.';
   }
   if (reason_code === 'connection-limit') {
     const flags = kept
@@ -527,17 +540,5 @@ function stalledChange({ change, waits_for }: MemberList, command: CommandLine):
   const advice = `In progress: ${change}.`;
   return [
     { text: `A membership change is blocked: ${waits_for}.`, advice, command: command('members --wait') },
-  ];
-}
-
-function missingKey(reports: Iterable<SelfReport>): Problem[] {
-  const open = [...reports].filter(({ is_open }) => is_open);
-  if (open.length === 0) return [];
-  return [
-    {
-      text: 'Anyone who can reach the nodes can read, change and stop this cluster.',
-      advice: 'Create a key, and start every node with --key:',
-      command: 'paxosd key new cluster.key',
-    },
   ];
 }

@@ -31,6 +31,7 @@ import {
 } from '../../common/tolerant-readers.js';
 import { noRequests } from '../../object-store/object-store.js';
 import type { BackupProblem, BackupStatus } from '../backup/status.js';
+import { auditStatus } from './audit/read-status.js';
 import type { Backlog } from './backlog-watch.js';
 import { pastEvent } from './node-event.js';
 import { portMappings, programStatus } from './program/read-status.js';
@@ -88,9 +89,11 @@ const wrongSource = having(
   object<WrongSource>({ member: number, source: text }),
 );
 
-/** The operator is told to run the command, so it may only be a subcommand with an entry. */
+/** The operator is told to run it, so its argument is an entry, or a version that no shell would interpret. */
+const SUGGESTED_COMMAND = /^(?:[a-z]+ \d+|accept-version \w[\w.+@:/-]*)$/;
+
 const suggestion = having(
-  { text: maybeText, command: (value) => /^[a-z]+ \d+$/.exec(text(value))?.[0] },
+  { text: maybeText, command: (value) => SUGGESTED_COMMAND.exec(text(value))?.[0] },
   object<Suggestion>({ text, command: text }),
 );
 
@@ -127,17 +130,17 @@ const REPORT_FIELDS = {
   flush_ms: number,
   /** The first entry at which its application diverged; null if none is known. */
   differs_at: numberOrNull,
-  /** Its application's last invalid response, completing "the application …"; absent up to 0.7.0. */
+  /** What audits have shown about its application's state; absent if it takes no part in them. */
+  audit: auditStatus,
+  /** Its application's last invalid response, completing "the application …". */
   invalid_response: maybeText,
-  /** A key of `SNAPSHOT_FAULTS`, if its application's last snapshot had a fault; absent up to 0.7.0. */
+  /** A key of `SNAPSHOT_FAULTS`, if its application's last snapshot had a fault. */
   snapshot_fault: maybeText,
-  /** The last of repeated failures of `save`, completing "the application …"; absent up to 0.8.0. */
+  /** The last of repeated failures of `save`, completing "the application …". */
   save_failure: maybeText,
-  /** Set if its application has not kept up for some time; absent up to 0.8.0. */
+  /** Set if its application has not kept up for some time. */
   backlog: optional(object<Backlog>({ entries: number, queued: number })),
-  /** Whether the node is reachable from other machines without a key and without `--insecure`. */
-  is_open: falseByDefault,
-  /** The node's systemd unit, and whether that does not start at boot (`UnitWatch`); absent up to 1.0.0. */
+  /** The node's systemd unit, and whether that does not start at boot (`UnitWatch`). */
   unit: unitName,
   is_unit_disabled: maybeTrue,
   /** The managed program; null if there is none. */
@@ -147,14 +150,12 @@ const REPORT_FIELDS = {
   calls: listOf(having({ name: maybeText }, object<CallsSummary>(CALLS))),
   /** The continuous backup; absent if this node has none. */
   backup: having({ url: maybeText }, object<BackupStatus>(BACKUP)),
-  /** `sharedSettings`, and the `--front` flags if there are any. Releases up to 0.5.0 omit both. */
+  /** `sharedSettings`, and the `--front` flags if there are any. */
   settings: optional(settings),
   fronts: portMappings,
-  /** The listen address of the first `--front`. Releases up to 0.7.0 omit it. */
+  /** The listen address of the first `--front`. */
   proxy_address: maybeText,
-  /** See `hasDefaultRetry`. Releases up to 0.7.0 omit it. */
-  has_default_retry: maybeTrue,
-  /** The shortest recent round trip to a majority of the voters; absent if unknown, and up to 0.6.0. */
+  /** The shortest recent round trip to a majority of the voters; absent if unknown. */
   majority_round_trip_ms: maybeNumber,
   /**
    * The members whose datagrams this node drops, because they come from another address than the member's.
@@ -181,12 +182,10 @@ export function readReport(json: string): SelfReport | undefined {
   }
   const report = selfReport(value);
   if (report === undefined) return undefined;
-  // Releases up to 0.4.0 send only the text, from which the code and the suggestion are derived.
   const condition = readCondition(report.reason ?? '', fieldsOf(value)['reason_code']);
   return {
     ...report,
     reason: condition?.text ?? null,
     reason_code: condition?.code,
-    suggestion: report.suggestion ?? condition?.suggestion,
   };
 }

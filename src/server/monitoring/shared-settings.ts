@@ -7,7 +7,6 @@ import { createHash } from 'node:crypto';
 import { MAX_PENDING_BYTES } from '../../app/time/pending-limit.js';
 import type { AgentOptions } from '../../options/options.js';
 import { formatMappings, matchMappings, type PortMapping } from '../../cluster/program/port-mappings.js';
-import { DEFAULT_RETRY, RETRY_RISK } from '../../cluster/program/proxy-retry.js';
 import { list as listed } from '../../common/english-list.js';
 import type { ProgramReport } from '../../cluster/program/program-status.js';
 import type { AgentState } from '../../core/state/state.js';
@@ -32,8 +31,9 @@ export function sharedSettings(
     '--heartbeat-ms': String(config.heartbeat_ms),
   };
   if (kept?.fronts) settings['--front-mode'] = listText(kept.fronts.map(({ mode }) => mode));
-  const http = kept?.fronts?.find(({ mode }) => mode === 'http');
-  if (http !== undefined) settings['--front-retry'] = http.retry ?? DEFAULT_RETRY;
+  // The default is safe beside any other value, so only the values that the user has given are compared.
+  const retry = kept?.fronts?.find(({ mode }) => mode === 'http')?.retry;
+  if (retry !== undefined) settings['--front-retry'] = retry;
   if (kept?.grace_ms !== undefined) settings['--failover-grace-ms'] = String(kept.grace_ms);
   if (kept?.patterns) settings['--keep-ignore'] = listText([...new Set(kept.patterns)].sort());
   if (kept !== undefined || config.is_witness === true) return settings;
@@ -43,18 +43,6 @@ export function sharedSettings(
     '--call-once': targetNames(options.once_calls),
     '--max-pending-bytes': String(options.max_pending_bytes ?? MAX_PENDING_BYTES),
   };
-}
-
-/** Whether a node has a port in HTTP mode, but no `--front-retry`. */
-export function hasDefaultRetry(kept: Pick<ProgramReport, 'fronts'> | undefined): boolean {
-  return kept?.fronts?.some(({ mode, retry }) => mode === 'http' && retry === undefined) === true;
-}
-
-/** Recommends `--front-retry reads`. Members of earlier releases are not named, because they reject the flag. */
-export function retryNote(reports: Iterable<SelfReport>): string | undefined {
-  const ids = [...reports].filter(({ has_default_retry }) => has_default_retry).map(({ member }) => member);
-  if (ids.length === 0) return undefined;
-  return `--front-retry is not set on ${nodesText(ids.sort((a, b) => a - b))}, so ${RETRY_RISK}.`;
 }
 
 function nodesText(ids: readonly number[]): string {

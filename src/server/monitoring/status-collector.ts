@@ -15,9 +15,10 @@
 import type { Address } from '../../core/types/address.js';
 import { agentOfId, idOfAgent, memberId, type AgentIndex } from '../../core/types/ids.js';
 import type { AgentState } from '../../core/state/state.js';
-import { CAUGHT_UP_ENTRIES, type MemberList, type MemberStatus } from '../../cluster/members/member-list.js';
+import { keepsUp, type MemberList, type MemberStatus } from '../../cluster/members/member-list.js';
 import { PRIMARY_FIELDS, type PrimaryFields } from '../../cluster/program/program-status.js';
 import type { PeerState } from '../../cluster/members/peer-state.js';
+import { auditView } from './audit/summary.js';
 import { distantLeaderNote } from './distance.js';
 import { alarmsText, NO_ALARMS } from '../../app/time/format.js';
 import { versionLines } from '../../cluster/members/version-lines.js';
@@ -181,6 +182,7 @@ export class StatusCollector {
       ...(kept && { client_plots: this.#client_timeline.plots(now_ms) }),
       events: formatEvents(events),
       versions: versionLines(known),
+      audit: auditView(known, reports),
       placement: kept ? undefined : distantLeaderNote(known, reports, this.#options.has_key),
       alarms: alarmsText(reports.get(leader ?? 0)?.alarms ?? NO_ALARMS, Date.now()),
       calls: callsText(reports.get(leader ?? 0)?.calls ?? []),
@@ -200,7 +202,7 @@ export class StatusCollector {
 
 function memberView(member: MemberStatus, report: SelfReport | undefined): Omit<MemberView, 'leads'> {
   const { id, address, role, demoted, witness, presence, state, behind, last_heard_ms_ago, release } = member;
-  const keeps_up = behind !== null && behind < CAUGHT_UP_ENTRIES;
+  const keeps_up = keepsUp(member);
   const place = {
     id,
     address,

@@ -9,6 +9,7 @@ import type { Rollout } from '../../cluster/members/rollout.js';
 import type { KeptStatus } from '../../cluster/program/program-status.js';
 import type { JournalSize } from '../../journal/segment-writer.js';
 import type { AlarmsStatus } from '../../app/time/format.js';
+import type { AuditStatus } from '../../app/audit/status.js';
 import type { AppSummary } from '../../app/runtime/app-summary.js';
 import type { BackupStatus } from '../backup/status.js';
 import type { CallsStatus } from '../../app/calls/calls.js';
@@ -42,6 +43,8 @@ export interface AgentStatus {
   /** Absent in releases without snapshots. */
   readonly snapshots?: SnapshotStatus;
   readonly app: AppSummary;
+  /** What audits have shown about the application's state. Absent without `--app`, and before release 2.0.0. */
+  readonly audit?: AuditStatus;
   /**
    * The active application version; null if the log names none, absent in releases without version support.
    */
@@ -86,8 +89,6 @@ export type JournalStatus = JournalSize & { readonly unflushed: number };
 export interface SecurityStatus {
   /** The name of the newest cluster key; null if the node has no key and so no authentication. */
   readonly key: string | null;
-  /** Whether the node is reachable from other machines without a key and without `--insecure`. */
-  readonly is_open: boolean;
   /** Members with which no seal is established: they are unreachable or use plain text. */
   readonly unsealed: readonly string[];
   /** Number of connections, by key name. */
@@ -114,6 +115,7 @@ export interface StatusSources {
   /** Why the node is not ready; undefined if it is. */
   readonly reason: string | undefined;
   readonly app: AppSummary;
+  readonly audit?: AuditStatus | undefined;
   readonly lastSeen: (peer: AgentIndex) => { readonly message: string; readonly ms_ago: number } | undefined;
   /** Why a peer's votes are ignored, if they are. */
   readonly refusal: (peer: AgentIndex) => string | undefined;
@@ -166,9 +168,16 @@ export function statusOf(state: AgentState, sources: StatusSources): AgentStatus
     journal: sources.journal,
     snapshots: { log_from: learner.first, ...sources.snapshots },
     app,
+    ...(sources.audit && { audit: sources.audit }),
     deciding: learner.active_version?.version ?? null,
     versions: sources.versions,
-    ...(rollout !== undefined && { rollout: { state: rollout.state, reason: rollout.reason } }),
+    ...(rollout !== undefined && {
+      rollout: {
+        state: rollout.state,
+        reason: rollout.reason,
+        ...(rollout.awaits_acceptance && { awaits_acceptance: true }),
+      },
+    }),
     ...(kept !== undefined && { kept }),
     ...(sources.pair && { pair: sources.pair }),
     alarms: sources.alarms,

@@ -16,7 +16,7 @@ import {
 
 /**
  * Writes messages with raw values directly into the target buffer, without creating strings. The output is
- * byte for byte that of `encodeMessage` (test/wire/message-writer.test.ts).
+ * byte for byte that of `encodeMessage` (test/wire/bytes/message-writer.test.ts).
  */
 
 const ZERO = 0x30;

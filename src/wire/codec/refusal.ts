@@ -1,3 +1,4 @@
+import { describeError } from '../../common/errors.js';
 import { containsSecret } from '../../common/secrets.js';
 import type { ErrorObject } from './validators.js';
 
@@ -34,7 +35,7 @@ export function quoteInput(value: unknown): string {
 /** Describes an error from JSON.parse. */
 export function explainSyntax(error: unknown, source: string): string {
   if (containsSecret(source)) return 'not JSON; the input contains a secret and is not shown';
-  const text = error instanceof Error ? error.message : String(error);
+  const text = describeError(error);
   const rest = text.length > MAX_EXPLANATION_LENGTH ? '…' : '';
   return `not JSON: ${printable(text.slice(0, MAX_EXPLANATION_LENGTH))}${rest}`;
 }

@@ -109,6 +109,38 @@ describe('outbound calls on the leader', () => {
     });
   });
 
+  for (const [earlier, outcome] of [
+    [{ has_started: true }, 'unknown'],
+    [{ has_started: false }, 'refused'],
+  ] as const) {
+    it(`reports a refusal as ${outcome} after an attempt that has ${earlier.has_started ? '' : 'not '}started`, () => {
+      const leader = new Leader();
+      leader.request('2.aa');
+      leader.pass(20);
+      leader.finish(leader.runs[0], { ...FAILED, ...earlier });
+      leader.pass(1000);
+      leader.finish(leader.runs[1], { ...FAILED, has_started: false });
+      leader.pass(2000);
+      leader.finish(leader.runs[2], { outcome: 'refused', answer: 'not found' });
+      expect(leader.proposed).to.eql([{ of: '2.aa', outcome, answer: 'not found' }]);
+    });
+  }
+
+  it('reports a refusal as unknown if another leader has begun the call', () => {
+    const leader = new Leader();
+    leader.request('2.aa', 'pay', { begun: 3 });
+    leader.pass(20);
+    leader.finish(leader.runs[0], { outcome: 'refused' });
+    expect(leader.proposed).to.eql([{ of: '2.aa', outcome: 'unknown' }]);
+  });
+
+  it('refuses a call whose value has a lone surrogate, without making it', () => {
+    const leader = new Leader();
+    leader.request('2.aa', 'pay', { value: 'ann \ud83d' });
+    leader.pass(20);
+    expect([leader.runs, leader.proposed]).to.eql([[], [{ of: '2.aa', outcome: 'refused' }]]);
+  });
+
   it('retries with the same key and a delay that doubles from 1 s to 5 minutes', () => {
     const leader = new Leader();
     leader.request('2.aa');

@@ -58,7 +58,7 @@ describe('a file of headers', () => {
     for (const [name, variant] of Object.entries(utf16Variants(TEXT))) {
       await writeFile(file, variant);
       const refusal = await readHeaders(file).then(() => expect.fail(name), String);
-      expect(refusal, name).to.include(`--headers: ${file} is encoded as UTF-16; save it as UTF-8`);
+      expect(refusal, name).to.include(`--headers: ${file} is not UTF-8 text; save it as UTF-8`);
     }
   });
 

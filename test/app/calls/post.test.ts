@@ -8,6 +8,7 @@ import { addressesOf, outcomeOf, post, retryAfter_ms, type Posting } from '../..
 import type { CallEnd } from '../../../src/app/calls/target.js';
 import { runUrl } from '../../../src/app/calls/url-run.js';
 import { VERSION } from '../../../src/common/version.js';
+import { freePorts } from '../../support/cluster-ports.js';
 
 type Handler = (response: ServerResponse, request: IncomingMessage) => void;
 
@@ -144,10 +145,7 @@ describe('a call that posts to a URL', () => {
       outcome: 'again',
       has_started: false,
     });
-    const closed = createServer().listen(0, LOOPBACK);
-    await once(closed, 'listening');
-    const { port } = closed.address() as AddressInfo;
-    await once(closed.close(), 'close');
+    const [port] = await freePorts(1);
     const refused = await attempt(`${LOOPBACK}:${port}`);
     expect(refused).to.include({ outcome: 'again', has_started: false });
     expect(refused.reason).to.include('ECONNREFUSED');

@@ -25,7 +25,12 @@ class Harness {
       skips: () => [],
       next: () => entry(20),
       divergence: new DivergenceHandler({
-        ...{ ...common, check: new ResponseCheck(record), leads: () => false, onChanged: () => undefined },
+        ...{
+          ...common,
+          check: new ResponseCheck(record),
+          hasFinding: () => false,
+          onDiverged: () => undefined,
+        },
         log: () => undefined,
       }),
       standby: new Standby(record),

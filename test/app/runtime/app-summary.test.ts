@@ -28,7 +28,12 @@ describe('the reason that an application cannot serve requests', () => {
     [
       'an entry that crashes it',
       { state: 'failing', failing_entry: entry(4) },
-      'the application crashes repeatedly at entry 4: it exited with code 3. Fix it or roll it back, or type: paxosd skip 4',
+      'the application crashes repeatedly at entry 4: it exited with code 3. Fix it or its machine, or roll it back',
+    ],
+    [
+      'an unanswered entry that crashes it',
+      { state: 'failing', failing_entry: entry(4), skippable: 'an alarm' },
+      'the application crashes repeatedly at entry 4: it exited with code 3. The entry is an alarm. Fix the application or roll it back, or type: paxosd skip 4',
     ],
     [
       'an entry that crashes a standby version',

@@ -3,12 +3,10 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { decreeOf, NO_REQUEST } from '../../../src/core/types/decree.js';
-import { connectionId, entry, readTicket, type ReadTicket } from '../../../src/core/types/ids.js';
-import { MessageType } from '../../../src/core/types/message.js';
+import { entry, readTicket, type ReadTicket } from '../../../src/core/types/ids.js';
 import { withMutant } from '../../../tools/mutants/switches.js';
 import { ApplicationMetadata } from '../../../src/journal/application-metadata.js';
 import { disk } from '../../../src/journal/storage.js';
-import type { ClientConnection } from '../../../src/net/clients/client-listener.js';
 import type { Application } from '../../../src/app/runtime/application.js';
 import { newApplication } from '../../../src/app/runtime/open-application.js';
 import type { Dispatcher } from '../../../src/app/runtime/dispatcher.js';
@@ -75,60 +73,6 @@ describe('Application', () => {
     }
   });
 
-  it("warns on becoming leader if the application's state is ahead of the log", () => {
-    const driver = { dispatch: () => undefined } as unknown as Dispatcher;
-    const log = new MemoryLog().add('a', 'b', 'c');
-    const warnings = (first: number, leads_first: boolean): string[] => {
-      const codes: string[] = [];
-      const note = (level: string, code: string): void => void codes.push(`${level} ${code}`);
-      const application = newApplication({ command: undefined, place: 'all', hang_ms: 1000, log: note });
-      application.attach(log, driver, () => log.committed());
-      if (leads_first) application.lead();
-      const connection = { id: connectionId(1), onDrain: () => undefined } as unknown as ClientConnection;
-      application.handle(connection, {
-        type: MessageType.ClientApp,
-        request: NO_REQUEST,
-        entry: entry(first),
-      });
-      expect(codes.length, 'warnings before the node leads').to.equal(leads_first && first > 3 ? 1 : 0);
-      if (!leads_first) application.lead();
-      return codes;
-    };
-    for (const leads_first of [true, false]) {
-      expect(warnings(3, leads_first)).to.deep.equal([]);
-      expect(warnings(4, leads_first)).to.deep.equal(['warn app-state-file']);
-    }
-  });
-
-  it('accepts a state that includes entries which a new leader has yet to commit again', () => {
-    // After a power cut, the stored commit index may be behind the entries that the application has applied.
-    const driver = { dispatch: () => undefined } as unknown as Dispatcher;
-    const log = new MemoryLog().add('a', 'b', 'c');
-    for (const [first, expected] of [
-      [4, []],
-      [5, ['app-state-file']],
-    ] as const) {
-      const codes: string[] = [];
-      const note = (_level: string, code: string): void => void codes.push(code);
-      const application = newApplication({ command: undefined, place: 'all', hang_ms: 1000, log: note });
-      application.attach(
-        log,
-        driver,
-        () => log.committed(),
-        undefined,
-        () => 4,
-      );
-      const connection = { id: connectionId(1), onDrain: () => undefined } as unknown as ClientConnection;
-      application.handle(connection, {
-        type: MessageType.ClientApp,
-        request: NO_REQUEST,
-        entry: entry(first),
-      });
-      application.lead();
-      expect(codes).to.deep.equal(expected);
-    }
-  });
-
   /** Starts an application of version `old` while the given version is active. */
   function startedBeside(active_version: string): Application {
     const driver = { dispatch: () => undefined } as unknown as Dispatcher;
@@ -138,7 +82,7 @@ describe('Application', () => {
       run: ({ callbacks }) => {
         const status = { state: 'connected', saves: true, busy: undefined, next: entry(1), done: entry(1) };
         const start = (): void => callbacks.onAttached(entry(0), false);
-        return { status, wake: () => undefined, start, save: () => Promise.resolve([]) } as never;
+        return { status, wake: () => undefined, start, save: () => Promise.resolve({ open: [] }) } as never;
       },
       after: () => () => undefined,
     });
@@ -245,7 +189,7 @@ describe('Application', () => {
   });
 
   it('refuses to save a standby, as when the leader restarts as the new version during a cutover', async () => {
-    expect(await startedBeside('old').save(entry(1), 'state')).to.deep.equal([]);
+    expect(await startedBeside('old').save(entry(1), 'state')).to.deep.equal({ open: [] });
     const outcome = await startedBeside('new').save(entry(1), 'state').then(String, String);
     expect(outcome).to.include('does not have the state of the active version');
   });

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { appendFileSync, statSync, utimesSync, writeFileSync } from 'node:fs';
+import { appendFileSync, statSync, writeFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { accessTo, SnapshotCheck, type FileAccess } from '../../../src/app/runtime/snapshot-check.js';
@@ -79,7 +79,7 @@ describe('the check of application snapshots (spec.md, "Unfinished snapshots")',
   });
 
   it('repeats a test in which the application had nothing to write', async () => {
-    const app = newApp('open');
+    const app = newApp('unknown');
     expect(await app.save('', false)).to.equal('accepted');
     app.buffered = 'end';
     expect(await app.save('start')).to.include('changed a snapshot file');
@@ -105,31 +105,26 @@ describe('the check of application snapshots (spec.md, "Unfinished snapshots")',
     expect([await app.save('d'), app.check.fault]).to.deep.equal(['accepted', undefined]);
   });
 
-  it('blames the application for an overwritten snapshot only if it had left the file open', async () => {
-    for (const [access, result] of [
-      ['open', 'changed a snapshot file'],
-      ['closed', 'accepted'],
-    ] as const) {
-      const app = newApp(access);
-      await app.save('a');
-      writeFileSync(app.file, 'z');
-      utimesSync(app.file, 1, 1);
-      expect(await app.save('b')).to.include(result);
-    }
+  it('rejects a file that is still open, until one is closed', async () => {
+    const app = newApp('open');
+    expect(await app.save('a')).to.include('still open, so the log is retained');
+    app.access = ['closed'];
+    expect([await app.save('b'), app.restarts, app.check.fault]).to.deep.equal(['accepted', 0, undefined]);
   });
 
-  it('reports an empty snapshot only after requests, and until the next one has data', async () => {
+  it('does not blame the application for a snapshot that is overwritten without growing', async () => {
     const app = newApp('closed');
-    const faults = [];
-    for (const [text, has_writes] of [
-      ['', false],
-      ['', true],
-      ['a', true],
-    ] as const) {
-      expect(await app.save(text, has_writes)).to.equal('accepted');
-      faults.push(app.check.fault);
-    }
-    expect(faults).to.deep.equal([undefined, 'empty', undefined]);
+    await app.save('a');
+    writeFileSync(app.file, 'z');
+    expect(await app.save('b')).to.equal('accepted');
+  });
+
+  it('rejects an empty snapshot only after requests, and until the next one has data', async () => {
+    const app = newApp('closed');
+    expect(await app.save('', false)).to.equal('accepted');
+    expect(await app.save('')).to.include('empty snapshot');
+    expect(app.check.fault).to.equal('empty');
+    expect([await app.save('a'), app.check.fault]).to.deep.equal(['accepted', undefined]);
   });
 
   /** Runs `script` in a shell, whose descriptor 3 is a socket, and inspects the file while `cat` waits. */

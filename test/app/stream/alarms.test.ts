@@ -218,7 +218,7 @@ describe('net, an application with time and alarms (spec.md, "Alarms")', () => {
     log.add('y');
     await program.sent();
     program.answer();
-    expect(await saved)
+    expect((await saved).open)
       .to.deep.equal(open)
       .and.have.length(2);
     program.readers.stop();
@@ -247,7 +247,7 @@ describe('net, an application with time and alarms (spec.md, "Alarms")', () => {
       ['', undefined],
     ]);
     for (let i = 0; i < 3; i++) program.answer();
-    expect(await saved).to.deep.equal(open);
+    expect(await saved).to.deep.equal({ open });
   });
 
   it('discards a response that requests too many actions, and handles the next one', async () => {
@@ -259,6 +259,7 @@ describe('net, an application with time and alarms (spec.md, "Alarms")', () => {
     program.answer({ later: later.slice(1) });
     expect(program.open).to.have.length(MAX_SCHEDULED_ACTIONS);
     expect(program.responses[0]).to.equal('0 too large');
+    expect(program.readers.app?.invalid?.entry, 'the entry in the status').to.equal(0);
     expect(program.problems).to.deep.equal([
       "the application's response to entry 0 requests 257 alarms and calls; the limit is 256; the response is discarded with all its alarms and calls",
     ]);
@@ -279,6 +280,7 @@ describe('net, an application with time and alarms (spec.md, "Alarms")', () => {
     });
     expect(program.open).to.deep.equal(before);
     expect(program.responses.slice(1)).to.deep.equal(['1 too large', '2 too large']);
+    expect(program.readers.app?.invalid?.entry, 'the entry in the status').to.equal(2);
     const rest =
       'which exceeds the limit of 1048576 (keep the data in the application state and pass its key instead); ' +
       'the response is discarded with all its alarms and calls';
@@ -293,6 +295,7 @@ describe('net, an application with time and alarms (spec.md, "Alarms")', () => {
     await program.sent();
     program.readers.refused(program.id, 'line-too-long', 'the line is too long');
     expect(program.responses).to.deep.equal(['0 too large']);
+    expect(program.readers.app?.invalid?.entry, 'the entry in the status').to.equal(0);
     expect(program.problems).to.include(
       'ignoring the alarms and calls in the response to entry 0: together with the response they exceed ' +
         'the line limit; return less data, or keep it in the application state and pass its key instead',

@@ -184,7 +184,7 @@ describe('log readers on a port (spec.md, "Applications")', () => {
     readers.handle(app, answer(3));
     expect(readers.app?.saves).to.deep.equal({ busy: undefined });
     readers.handle(app, { ...answer(3, ''), save: '/state' });
-    expect(await saved).to.deep.equal([]);
+    expect(await saved).to.deep.equal({ open: [] });
     readers.stop();
   });
 
@@ -254,17 +254,6 @@ describe('log readers on a port (spec.md, "Applications")', () => {
       return paces;
     });
     expect(seen).to.eql([0, 1, 2]);
-  });
-
-  it('does not register a read-only client as the application', async () => {
-    const { readers, events } = fixture();
-    const reader = Object.assign(new Connection(1), { may_be_app: false });
-    readers.handle(reader, clientApp());
-    await settle();
-    expect(reader.entries).to.deep.equal(['0', '1', '2']);
-    readers.handle(new Connection(2), clientApp());
-    expect(events).to.deep.equal(['attached from 0']);
-    readers.stop();
   });
 
   it('treats a reader as a follower if registration is not permitted', async () => {
@@ -527,8 +516,8 @@ describe('log readers, with an application that presents a token', () => {
     }
     await settle();
     expect(app.got).to.have.length(6);
-    expect(app.got[5]).to.include({ entry: 3, commit: 'none' });
-    readers.handle(app, { ...answer(3, ''), commit: 'none' });
+    expect(app.got[5]).to.include({ entry: 3, commit: 'paxosd-no-checkpoint' });
+    readers.handle(app, { ...answer(3, ''), commit: 'paxosd-no-checkpoint' });
     expect(app.got[6]).to.include({ entry: 3, save: 'file' });
     readers.handle(app, { ...answer(3, ''), save: 'file' });
     await saved;

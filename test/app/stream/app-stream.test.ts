@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 import { NO_REQUEST, type Request } from '../../../src/core/types/decree.js';
 import type { LoggedTime } from '../../../src/core/state/learner-state.js';
@@ -172,10 +172,10 @@ describe('an application\'s log stream (spec.md, "Applications")', () => {
     expect(stream.check(answer(5))).to.deep.equal({ verdict: 'not-awaited', text: 'entry 5 is too old' });
   });
 
-  it('never accepts a duplicate, out-of-order or unsolicited response, for any sequence', () => {
+  it('never accepts a duplicate, out-of-order or unsolicited response, for any sequence', async () => {
     const answers = fc.array(fc.nat(12), { maxLength: 40 });
     const gaps = fc.uniqueArray(fc.nat(9));
-    fc.assert(
+    await fc.assert(
       fc.property(answers, gaps, fc.nat(4), (entries, skipped, first) => {
         const log = new MemoryLog().add('a', 'b', 'c', 'd', 'e', 'f', 'g', 'h', 'i', 'j');
         for (const at of skipped) log.skipped.add(at);

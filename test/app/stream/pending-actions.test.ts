@@ -14,6 +14,21 @@ import {
 const keysOf = (actions: PendingActions): string[] => [...actions.open.keys()];
 
 describe('pending actions (spec.md, "Alarms")', () => {
+  it('keeps actions apart whose values differ only in a lone surrogate, also across a restart', () => {
+    const [first, second] = ['ann \ud83d', 'ann \ud83c'];
+    const [running, alone] = [new PendingActions(), new PendingActions()];
+    const both = [first, second].map((value) => ({ value, at_ms: 5, name: 'pay' }));
+    running.answered(entry(2), { later: both, call: both });
+    expect([running.alarms, running.calls.size]).to.eql([2, 2]);
+    alone.answered(entry(2), { later: [{ value: second, at_ms: 5 }] });
+    const [logged_key = ''] = keysOf(alone);
+    for (const actions of [new PendingActions(running.stored), running]) {
+      actions.answered(entry(3), { later: [{ value: first }] });
+      expect(actions.applySystemEntry({ time_ms: 5, of: logged_key }, 5)).to.eql({ value: second });
+      expect(actions.alarms).to.equal(0);
+    }
+  });
+
   it("derives an action's key from its entry and content, regardless of its position in the response", () => {
     const a = { value: 'a', at_ms: 5 };
     const b = { value: 'b', at_ms: 6 };

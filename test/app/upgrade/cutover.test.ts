@@ -38,6 +38,7 @@ class Harness {
     this.#one.step({ type: 'app-version', version: 'old' }).lead();
     const { state } = this.#one;
     this.#runner = new UpgradeRunner({
+      beforeBorrowing: () => Promise.resolve(),
       watchProgress: () => () => false,
       state,
       view: () => this.#view,

@@ -60,14 +60,13 @@ describe('an application whose log names no version', () => {
 
   it('waits if its node or the leader will name one', () => {
     expect(awaitsName(OWN)).to.equal(true);
-    expect(awaitsName({ ...OWN, leader: { release: '1.10.0', version: 'v2' } })).to.equal(true);
+    expect(awaitsName({ ...OWN, leader: { version: 'v2' } })).to.equal(true);
   });
 
   it('does not wait if no name can be expected', () => {
     expect(awaitsName({ ...OWN, version: undefined })).to.equal(false);
     expect(awaitsName({ ...OWN, is_unsupported: true })).to.equal(false);
-    expect(awaitsName({ ...OWN, leader: { release: '1.0.0', version: 'v1' } })).to.equal(false);
-    expect(awaitsName({ ...OWN, leader: { release: '1.1.0', version: undefined } })).to.equal(false);
+    expect(awaitsName({ ...OWN, leader: { version: undefined } })).to.equal(false);
   });
 });
 

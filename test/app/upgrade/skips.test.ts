@@ -4,7 +4,8 @@ import type { Event } from '../../../src/core/types/event.js';
 import { entry } from '../../../src/core/types/ids.js';
 import { MessageType } from '../../../src/core/types/message.js';
 import type { AppSummary } from '../../../src/app/runtime/app-summary.js';
-import { Skips } from '../../../src/app/upgrade/skips.js';
+import { decreeOfSystemEntry } from '../../../src/core/types/system-entry.js';
+import { describeEntry, Skips } from '../../../src/app/upgrade/skips.js';
 import { NO_SENT_RESPONSES } from '../../../src/app/runtime/divergence/sent-responses.js';
 import type { PeerState } from '../../../src/cluster/members/peer-state.js';
 import { accepted } from '../../support/make.js';
@@ -18,6 +19,9 @@ interface ReadinessInputs {
   readonly hasProcessed?: boolean | undefined;
   readonly peerState?: Partial<PeerState>;
   readonly old?: string;
+  /** No member has responded from this entry on; undefined if that is unknown. */
+  readonly frontier?: number | undefined;
+  readonly accepts_loss?: boolean;
   /** Whether the peers accept the proposal. */
   readonly accepts?: boolean;
 }
@@ -25,9 +29,10 @@ interface ReadinessInputs {
 /** Asks the leader of three to skip entry 0. Resolves to the result and the steps taken. */
 async function skip(
   about: ReadinessInputs = {},
-): Promise<{ answer: unknown; steps: string[]; done: boolean }> {
+): Promise<{ answer: unknown; steps: string[]; done: boolean; suggested: string | undefined }> {
   const { failing_entry = 0, sent_digest = 0, peerState = {}, old, accepts = true } = about;
   const one = new OneAgent(0, 3, { has_app: true, app_follows: true }).lead().log('deadly', 1);
+  const frontier = 'frontier' in about ? about.frontier : 0;
   const steps: string[] = [];
   let now_ms = 0;
   const dispatch = (event: Event): void => {
@@ -46,7 +51,13 @@ async function skip(
         return () => steps.push('released');
       },
     },
-    peers: { peerState: () => ({ is_present: true, ...peerState }) as PeerState, whyNotAll: () => old },
+    peers: {
+      peerState: () => ({ is_present: true, ...peerState }) as PeerState,
+      whyNotAll: () => old,
+      command: (words) => `paxosd ${words}`,
+    },
+    frontier: () => (frontier === undefined ? undefined : entry(frontier)),
+    read: () => Promise.reject(new Error('the entry is in memory')),
     sent_responses: { ...NO_SENT_RESPONSES, get: () => sent_digest },
     hasProcessed: (member) =>
       Promise.resolve(member === 2 && 'hasProcessed' in about ? about.hasProcessed : false),
@@ -59,13 +70,44 @@ async function skip(
     },
     now_ms: () => now_ms,
   });
-  const answer = await skips.skip(entry(0));
-  return { answer, steps, done: isMarkedSkipped(one.state.learner, entry(0)) };
+  const suggested = skips.describeSkippable(entry(0));
+  const answer = await skips.skip(entry(0), about.accepts_loss);
+  return { answer, steps, suggested, done: isMarkedSkipped(one.state.learner, entry(0)) };
 }
 
 describe('skipping an entry', () => {
   it("logs the skip while the leader's application is held", async () => {
-    expect(await skip()).to.eql({ answer: { entry: 0 }, steps: ['held', 'logged', 'released'], done: true });
+    const discarded = 'request 1 of session 1';
+    expect(await skip()).to.eql({
+      answer: { entry: 0, discarded },
+      steps: ['held', 'logged', 'released'],
+      done: true,
+      suggested: discarded,
+    });
+  });
+
+  for (const frontier of [1, undefined]) {
+    it(`is not suggested, and needs a confirmation, if the frontier is ${frontier}`, async () => {
+      const { answer, ...others } = await skip({ frontier });
+      expect(answer).to.match(/lose an acknowledged write.*: paxosd skip 0 --accept-loss 0$/);
+      expect(others).to.include({ done: false, suggested: undefined });
+      expect(await skip({ frontier, accepts_loss: true })).to.include({ done: true });
+    });
+  }
+
+  it('is neither suggested nor confirmable for an answered entry', async () => {
+    expect(await skip({ sent_digest: 5, accepts_loss: true })).to.include({
+      done: false,
+      suggested: undefined,
+    });
+  });
+
+  it('names the result of a call and an alarm, which have no client', () => {
+    const alarm = { time_ms: 1, of: '3.3af4868b88fae430' };
+    expect(describeEntry(decreeOfSystemEntry({ ...alarm, outcome: 'done' }))).to.equal(
+      'the result "done" of a call that entry 3 requested',
+    );
+    expect(describeEntry(decreeOfSystemEntry(alarm))).to.include('an alarm');
   });
 
   const REFUSED: readonly (readonly [string, ReadinessInputs, RegExp])[] = [
@@ -88,7 +130,7 @@ describe('skipping an entry', () => {
     [
       'an unreachable member may have executed',
       { peerState: { is_present: false } },
-      /^member 2 may .*start it, or restart all nodes with a fixed application.* can be lost$/,
+      /^member 2 may .*start it, or restart all nodes with a fixed application.* remove it first$/,
     ],
     ['a member does not report on', { hasProcessed: undefined }, /^member 3 may have executed entry 0/],
     [

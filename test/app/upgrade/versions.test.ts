@@ -5,6 +5,7 @@ import { entry, memberId } from '../../../src/core/types/ids.js';
 import type { AgentIndex, Entry } from '../../../src/core/types/ids.js';
 import { UnansweredIndex } from '../../../src/app/upgrade/unanswered-index.js';
 import { Standby, type Divergence } from '../../../src/app/runtime/divergence/standby.js';
+import { Differences } from '../../../src/app/upgrade/differences.js';
 import { Versions } from '../../../src/app/upgrade/versions.js';
 import { NOTHING_REPORTED, type PeerState } from '../../../src/cluster/members/peer-state.js';
 import { digestOf } from '../../../src/app/runtime/divergence/digests.js';
@@ -49,6 +50,7 @@ class Harness {
     const greetingCount = (): number => this.greeting_count;
     let poll = (): void => undefined;
     this.versions = new Versions({
+      beforeBorrowing: () => Promise.resolve(),
       state,
       application: {
         ...{ version: 'new', is_version_confirmed: true, is_standby: true, standby, is_fresh: false },
@@ -104,6 +106,11 @@ class Harness {
       },
       fetchDigests: () => Promise.resolve(),
       unanswered_index: new UnansweredIndex(state, unanswered_from),
+      differences: new Differences(
+        state.learner,
+        { blocked: undefined, keep: async () => {} },
+        () => undefined,
+      ),
       read_guard: { onReport: () => this.is_unguarded, poll: () => undefined },
       explain: () => this.explain(),
       pollTime: () => undefined,

@@ -9,6 +9,17 @@ import { useTempDirectory } from '../../support/temp-directory.js';
 describe('continuous backup: the first use of a store', () => {
   const data_dir = useTempDirectory();
 
+  it('prevents a start without the backup, unless that is confirmed', async () => {
+    await writeBackupNote(data_dir(), { url: 's3://acme/notes' });
+    const open = (flags: object): Promise<string> => {
+      const options = { data_dir: data_dir(), ...flags };
+      const backup = new NodeBackup({ state: new OneAgent(0, 3).state, options } as NodeBackupOptions);
+      return backup.open().then(() => 'opened', String);
+    };
+    expect(await open({})).to.include('was backed up to s3://acme/notes');
+    expect([await open({ backup_off: true }), await open({ witness: true })]).to.eql(['opened', 'opened']);
+  });
+
   it('stays recorded if a greeting arrives while the node starts', async () => {
     const note = { url: 's3://acme/notes', timeline: 'earlier', was_interrupted: true };
     await writeBackupNote(data_dir(), note);

@@ -1,6 +1,5 @@
 /**
- * Adds a backup made by this build to test/backup/fixtures. The argument is `database` or `directory`.
- * A second argument, such as `0.5.0`, selects an earlier release instead.
+ * Adds a backup made by this build to test/backup/fixtures. An argument, such as `0.5.0`, selects an earlier release instead.
  * Run it for each release that changes a stored format. Existing fixtures are never replaced.
  */
 import { existsSync } from 'node:fs';
@@ -13,27 +12,26 @@ import { eventually, PROJECT, runToEnd } from '../../support/process.js';
 import { releasedScript, RELEASES, type Release } from '../../support/releases.js';
 import { caughtUp, installNotes, post, separator } from './support.js';
 
-const kind = process.argv[2] === 'directory' ? 'directory' : 'database';
-const release = process.argv[3] as Release | undefined;
+const release = process.argv[2] as Release | undefined;
 const version = release === undefined ? VERSION : `${release}-${RELEASES[release]}`;
-const archive = `${PROJECT}test/backup/fixtures/${version}-${kind}.tar.gz`;
+const archive = `${PROJECT}test/backup/fixtures/${version}-directory.tar.gz`;
 if (existsSync(archive)) throw new Error(`${archive} exists`);
 const cluster = await Cluster.create({ nodes: 1 });
 try {
   const node = cluster.nodes[0]!;
   if (release !== undefined) node.script = await releasedScript(release);
-  const { flags, url } = await installNotes(cluster, 'notes', kind);
+  const { flags, url } = await installNotes(cluster, 'notes');
   const earlier = Array.from({ length: 10 }, (_, i) => `n${i}`);
   await node.start(...flags, '--snapshot-log-bytes', '2048');
   for (const text of earlier) await eventually('a write', () => post(url, text));
   await node.until('a snapshot', ({ snapshots }) => snapshots?.kept[0] !== undefined);
   await node.process.end('SIGTERM');
-  await writeFile(join(cluster.directory, 'key'), 'a-made-up-key-for-the-backup-fixtures\n');
+  await writeFile(join(cluster.directory, 'key'), 'a-made-up-key-for-the-backup-fixtures\n', { mode: 0o600 });
   await node.start(...flags, '--backup-to', 'store', '--backup-key', 'key');
   // Large enough for an attachment, and small after compression.
-  const large = kind === 'directory' ? { text: 'a line of a large file\n', count: 20_000 } : undefined;
+  const large = { text: 'a line of a large file\n', count: 20_000 };
   await caughtUp(node);
-  if (large) await writeFile(join(cluster.directory, 'notes', 'large'), large.text.repeat(large.count));
+  await writeFile(join(cluster.directory, 'notes', 'large'), large.text.repeat(large.count));
   await eventually('a write', () => post(url, 'before'));
   await caughtUp(node);
   const at = await separator();

@@ -8,10 +8,10 @@ import { DAY_MS } from '../../../src/server/backup/status.js';
 import { OneAgent } from '../../support/one-agent.js';
 import { useTempDirectory } from '../../support/temp-directory.js';
 
-/** The settings of a node with `--backup-sync` that a peer with these differences has greeted. */
+/** The settings of a node that a peer with these differences has greeted. */
 function greetedBy(changes: Partial<SharedSettings & { error: string }>, voters = 2): MemberSettings {
   const backup = { url: 's3://acme/notes', retain_ms: 7 * DAY_MS };
-  const settings = new MemberSettings(new OneAgent(0, voters).state, { backup, backup_sync: true });
+  const settings = new MemberSettings(new OneAgent(0, voters).state, { backup });
   settings.greeted(agentIndex(1), { backup: { ...settings.own, ...changes } } as Greeting);
   return settings;
 }
@@ -27,7 +27,7 @@ describe('continuous backup: the flags of other members', () => {
       [],
       ['Node 2 has a different --backup-to, or none.'],
       ['Node 2 has a different --backup-key.'],
-      ['Node 2 runs without --backup-sync.'],
+      ['Node 2 does not wait for the backup.'],
       ['Node 2 has a different --backup-retain.'],
     ]);
     expect(problems(greetedBy({ sync: false }, 3))).to.deep.equal([]);

@@ -6,15 +6,15 @@ import { download } from '../../../src/backup/continuous/download.js';
 import { readRecoverySource } from '../../../src/backup/recovery-source.js';
 import { replayReplica } from '../../../src/backup/replay-replica.js';
 import { describeError } from '../../../src/common/errors.js';
-import { formatChunk, formatPromotion } from '../../../src/keep/common/log-entries.js';
+import { formatChunk } from '../../../src/keep/common/log-entries.js';
 import { replicaPath } from '../../../src/keep/legacy/changeset-replica.js';
-import { encodeChangeset } from '../../keep/legacy/encoder.js';
+import { encodeChangeset, formatChangesetPromotion } from '../../keep/legacy/encoder.js';
 import { useTempDirectory } from '../../support/temp-directory.js';
 import { FakeNode, MemoryStore } from './fake-node.js';
 
 const PAGE_BYTES = 512;
 
-const hold = (epoch: number): string => formatPromotion({ epoch, node: 1, session: 65_537 });
+const hold = (epoch: number): string => formatChangesetPromotion({ epoch, node: 1, session: 65_537 });
 
 /** A changeset that replaces the text of a database's only page. */
 function change(epoch: number, no: number, before: string | undefined, after: string): string {

@@ -38,23 +38,21 @@ export async function separator(): Promise<string> {
 }
 
 /**
- * Installs the notes example for one node, with its database in `NAME.db`, or in the replicated directory
- * `NAME`. Returns its flags and its URL.
+ * Installs the notes example for one node, with its database in the replicated directory `NAME`.
+ * Returns its flags and its URL.
  */
 export async function installNotes(
   cluster: Cluster,
   name: string,
-  kind: 'database' | 'directory' = 'database',
 ): Promise<{ flags: string[]; url: string }> {
   const [front, port] = await freePorts(2);
-  const [kept, file] = kind === 'database' ? [`${name}.db`, `${name}.db`] : [name, `${name}/data.db`];
-  if (kind === 'directory') await mkdir(join(cluster.directory, name));
-  const notes = substitute(NOTES, ['.with_name("data.db")', `.parent / "${file}"`]);
+  await mkdir(join(cluster.directory, name));
+  const notes = substitute(NOTES, ['.with_name("data.db")', `.parent / "${name}/data.db"`]);
   await writeFile(
     join(cluster.directory, `${name}.py`),
     `import os\nopen("environment", "w").write(str(os.environ))\n${notes}`,
   );
-  const flags = ['--keep', kept, '--front', `${front}=${port}`, '--run', `python3 ${name}.py ${port}`];
+  const flags = ['--keep', name, '--front', `${front}=${port}`, '--run', `python3 ${name}.py ${port}`];
   return { flags, url: `http://${LOOPBACK}:${front}/` };
 }
 

@@ -46,7 +46,7 @@ export interface Contents {
 
 export async function readContents(subject: Subject, directory: string): Promise<Contents> {
   const source = await subject.readRecoverySource(directory);
-  const { first, membership, configuration, log_hashes = [] } = source.state.learner;
+  const { first, membership, configuration, log_hashes } = source.state.learner;
   const snapshots = source.snapshots.map((name) => ({ name, entry: entryOfName(name) }));
   const saved = first === 0 ? '[]' : readFileSync(appPath(directory, snapshots[0]!.name), 'utf8');
   const writes = JSON.parse(saved.split('\n').at(-1)!) as Write[];

@@ -133,7 +133,7 @@ export class Node {
   }
 
   async saveSnapshot(): Promise<void> {
-    const { committed: entry, membership, configuration, log_hashes = [] } = this.#state.learner;
+    const { committed: entry, membership, configuration, log_hashes } = this.#state.learner;
     const { machine, snapshots } = this.replica;
     if (configuration === undefined || entry <= (snapshots.at(-1)?.entry ?? 0)) return;
     const state = { entry, membership, configuration, log_hashes };

@@ -132,8 +132,11 @@ export class Sandbox {
       },
       'node:os': { ...os, setPriority: () => undefined },
       'node:child_process': { fork: () => this.#forkUploader(), execFile: refuse },
-      'node:http': { request: (...args: Parameters<Bucket['request']>) => this.host.bucket.request(...args) },
-      'node:https': {},
+      'node:http': {
+        Agent: Object,
+        request: (...args: Parameters<Bucket['request']>) => this.host.bucket.request(...args),
+      },
+      'node:https': { Agent: Object },
       'node:net': { isIP, isIPv4, isIPv6, BlockList },
       'node:tls': {},
       'node:dgram': {},

@@ -73,6 +73,20 @@ async function loseCluster(world: World, wrong_clock_rate: number): Promise<Mach
   return world.newMachine(pickClockError(world, wrong_clock_rate), address);
 }
 
+/** Does what a refusal of `--restore-if-empty` asks of the operator. Returns false for any other error. */
+async function followRemedy(world: World, machine: Machine, { message }: Error): Promise<boolean> {
+  if (!message.startsWith('--restore-if-empty:')) return false;
+  if (message.includes('run "paxosd restore"')) {
+    await restoreLatest(world, machine, false);
+    return true;
+  }
+  if (world.checker.has_backup || !message.includes('run "paxosd init"')) return false;
+  await world.initialise(machine);
+  await world.adopt('first', [machine]);
+  await world.start();
+  return true;
+}
+
 /** Restores the latest state and starts it. Returns false if a fault or the lack of a backup prevents that. */
 async function restoreLatest(world: World, machine: Machine, is_automatic: boolean): Promise<boolean> {
   const { checker, bucket } = world;
@@ -81,6 +95,7 @@ async function restoreLatest(world: World, machine: Machine, is_automatic: boole
     ? ((await world.prepare(machine, { restoreIfEmpty: true })) ?? (await world.read(machine)))
     : await world.restore(machine, flags);
   if (result instanceof Error) {
+    if (await followRemedy(world, machine, result)) return world.cluster !== undefined;
     if (!is_automatic) world.trace(`the restore fails: ${result.message}`);
     if (bucket.fault_rate > 0 || checker.has_rival || !(checker.has_backup || is_automatic)) return false;
     // Nothing was reported as uploaded, and an automatic start must not choose a part of the data.

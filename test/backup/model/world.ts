@@ -124,6 +124,11 @@ export class World extends Simulation implements NodeEnvironment {
     this.trace(`cluster ${cluster.name} (${origin}) begins with ${summarize(cluster.writes)}`);
   }
 
+  /** Runs `paxosd init` for a single node. */
+  async initialise({ name, address: self, data_dir }: Machine): Promise<void> {
+    await this.must(new Process(name), () => this.subject.initialise(data_dir, { self, agents: [self] }));
+  }
+
   /** Runs the part of `paxosd start` that precedes the node. Returns its error. */
   async prepare(machine: Machine, flags: { restoreIfEmpty?: true } = {}): Promise<Error | undefined> {
     const process = new Process(machine.name, machine.clock);

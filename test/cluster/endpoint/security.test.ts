@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { rejects } from 'node:assert/strict';
 import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -59,6 +60,17 @@ describe("a node's TLS options", () => {
         .to.include('DNS:lb.example')
         .and.not.include('db.example');
     }
+  });
+
+  it('refuses to serve other machines without a key, on either port and on a stored address', async () => {
+    const [port] = await freePorts(1);
+    const everywhere = { address: '0.0.0.0', port: String(port) };
+    const refusal = /0\.0\.0\.0:\d+ is reachable from other machines.*--key FILE.*--insecure/;
+    await rejects(start({ http: everywhere }), refusal);
+    await rejects(start({ listen: everywhere }), refusal);
+    await (await start({ listen: everywhere, insecure: true })).stop();
+    await rejects(start({}), refusal);
+    await start({ key: join(directory(), 'cluster.key') });
   });
 
   it('rejects incomplete or invalid options with the cause', async () => {

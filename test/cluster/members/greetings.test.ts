@@ -77,16 +77,30 @@ describe('greetings (spec.md, "Greetings")', () => {
     expect(a.greetings.whyNotAll(2)).to.match(/^127\.0\.0\.1:7003 runs an older release/);
   });
 
-  it('a member that was downgraded to format 4 is refused once the cluster has format 5', async () => {
+  it('a member of a release before 1.1.0 is refused with the procedure, until it is upgraded', async () => {
+    const [a, , c] = await threeOf(new SimulatedNetwork());
+    const { greeting } = a!.network.sent.findLast(({ from, to }) => from === c!.self && to === a!.self)!;
+    for (const release of ['0.1.0', '0.8.0', '1.0.0']) {
+      a!.receive(c!.self, { ...greeting, release });
+      expect(a!.refusal(7003)).to.include(`runs release ${release}`).and.include('or stop all of them');
+      expect(a!.communicatesWith(7003)).to.equal(false);
+    }
+    for (const release of ['1.1.0', '1.10.0', '10.0.0', '']) {
+      a!.receive(c!.self, { ...greeting, release });
+      expect(a!.communicatesWith(7003), release).to.equal(true);
+    }
+  });
+
+  it('a member that supports only format 4 is refused once the cluster has format 5', async () => {
     const network = new SimulatedNetwork();
     const [a, , c] = ['aa', 'bb', 'cc'].map((name, i) => network.start(7001 + i, fresh(name)));
     await network.pass(TIMEOUT_MS + 100);
     const { greeting } = network.sent.findLast(({ from, to }) => from === c!.self && to === a!.self)!;
-    const downgraded = { ...greeting, format: 4 };
-    a!.receive(c!.self, downgraded);
+    const outdated = { ...greeting, format: 4 };
+    a!.receive(c!.self, outdated);
     expect(a!.communicatesWith(7003)).to.equal(true);
     a!.format = 5;
-    a!.receive(c!.self, downgraded);
+    a!.receive(c!.self, outdated);
     expect(a!.refusal(7003)).to.match(/cannot read format 5 of this cluster; upgrade it/);
     expect(a!.communicatesWith(7003)).to.equal(false);
   });
@@ -111,7 +125,7 @@ describe('greetings (spec.md, "Greetings")', () => {
     expect(restarted.greetings.whyNotAll(2)).to.equal(undefined);
   });
 
-  it('a downgraded member loses its confirmed format when it sends messages without greetings', async () => {
+  it('a member loses its confirmed format when it sends messages without greetings', async () => {
     const [a, , c] = await threeOf(new SimulatedNetwork());
     const knows = (within_ms?: number): boolean => a!.greetings.knows(2, agentIndex(2), within_ms);
     c!.kill();

@@ -41,9 +41,26 @@ describe('the number of members that may fail', () => {
     expect(mayFail(standby('b'), standby('b', { is_alike: false }))).to.equal(0);
   });
 
+  it('does not count a voter that is still copying the log', () => {
+    expect(mayFail({}, { behind: 3, lag_ms: 100, changes: 0 }), 'entries in flight').to.equal(1);
+    expect(mayFail({}, { behind: 5000, lag_ms: 100 }), 'many entries').to.equal(0);
+    expect(mayFail({}, { behind: 3, lag_ms: 10_000 }), 'a few large entries').to.equal(0);
+    expect(mayFail({}, { behind: 3, lag_ms: 100, changes: -1 }), 'a change of the members').to.equal(0);
+  });
+
   it('does not count a voter whose data volume is full', () => {
     expect(mayFail({}, { ineligible: DISK_FULL })).to.equal(0);
     expect(mayFail({ ineligible: DISK_FULL }, { ineligible: DISK_FULL }), 'they still vote').to.equal(0);
+  });
+});
+
+describe('the lag of the members', () => {
+  it('is unknown without a leader', () => {
+    const peer = { ...NOTHING_REPORTED, refusal: undefined, is_present: true, idle_ms: 0, behind: 0 };
+    const lags = ({ state }: OneAgent): (number | null)[] =>
+      memberList(state, () => peer, undefined).members.map(({ behind }) => behind);
+    expect(lags(new OneAgent())).to.eql([null, null, null]);
+    expect(lags(new OneAgent().lead())).to.eql([0, 0, 0]);
   });
 });
 

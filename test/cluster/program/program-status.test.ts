@@ -16,7 +16,6 @@ const REPORT: ProgramReport = {
   program: 'python3 notes.py 8000',
   file: 'notes/data.db',
   bytes: 4_096,
-  wal_bytes: 0,
   epoch: 1,
   starts: 0,
   unkept: ["notes/uploads isn't kept"],

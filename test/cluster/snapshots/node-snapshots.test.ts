@@ -3,7 +3,7 @@ import { newAgent, step } from '../../../src/core/agent.js';
 import { learnChosen } from '../../../src/core/safety/learner.js';
 import type { AgentState } from '../../../src/core/state/state.js';
 import { entry, position, type Entry } from '../../../src/core/types/ids.js';
-import type { PendingAction } from '../../../src/core/types/pending-action.js';
+import type { SaveResult } from '../../../src/snapshots/save-result.js';
 import { readBase } from '../../../src/journal/base.js';
 import type { Journal } from '../../../src/journal/journal.js';
 import { ANY_SNAPSHOT } from '../../../src/net/log/snapshot-stream.js';
@@ -82,9 +82,9 @@ class Follower {
       this.installed.push(at);
       return Promise.resolve();
     };
-    const save = (_at: Entry, path: string): Promise<readonly PendingAction[]> => {
+    const save = (_at: Entry, path: string): Promise<SaveResult> => {
       this.storage.put(path, Buffer.from(this.saved));
-      return Promise.resolve([]);
+      return Promise.resolve({ open: [] });
     };
     await this.snapshots.attach({
       state: this.state,

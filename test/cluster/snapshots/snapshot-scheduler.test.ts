@@ -4,7 +4,7 @@ import type { AgentState } from '../../../src/core/state/state.js';
 import { learnChosen } from '../../../src/core/safety/learner.js';
 import type { Event } from '../../../src/core/types/event.js';
 import { entry, memberId, position, type Entry } from '../../../src/core/types/ids.js';
-import type { PendingAction } from '../../../src/core/types/pending-action.js';
+import type { SaveResult } from '../../../src/snapshots/save-result.js';
 import type { Journal } from '../../../src/journal/journal.js';
 import { overheadBytes, SnapshotScheduler } from '../../../src/cluster/snapshots/snapshot-scheduler.js';
 import { LogHolds } from '../../../src/cluster/snapshots/log-holds.js';
@@ -123,14 +123,14 @@ class Fixture {
     step(this.state, event);
   }
 
-  async #save(at: Entry, path: string): Promise<readonly PendingAction[]> {
+  async #save(at: Entry, path: string): Promise<SaveResult> {
     if (this.failure !== undefined) throw new Error(this.failure);
     this.saves.push(at);
     this.now_ms += this.save_ms;
     const file = await this.storage.open(path, 'create');
     await file.close();
     if (this.state_bytes > 0) this.storage.put(path, Buffer.alloc(this.state_bytes));
-    return [];
+    return { open: [] };
   }
 
   #copy(least: Entry): Promise<void> {

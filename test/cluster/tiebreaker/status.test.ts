@@ -67,7 +67,9 @@ describe("the tiebreaker's status", () => {
     );
     await run(200);
     expect(tiebreaker.status?.state).to.equal('unprotected');
-    expect(tiebreaker.status?.text).to.include('the backup is failing, and --backup-sync waits for it');
+    expect(tiebreaker.status?.text).to.include(
+      'the backup is failing, and a node that runs alone waits for it',
+    );
   });
 
   it('does not recommend --tiebreaker for a witness, which refuses that flag', async () => {

@@ -181,7 +181,7 @@ export class Primary {
 
   /**
    * Continues after the end of an epoch. The actors cannot be rolled back, so an empty store adopts their files.
-   * test/keep/directory/system-faults.test.ts covers the rollback.
+   * test/keep/directory/system-faults.system.test.ts covers the rollback.
    */
   async #adoptAgain(): Promise<void> {
     await this.#check(undefined);
@@ -206,13 +206,14 @@ export class Primary {
   async #promote(): Promise<void> {
     const epoch = ++this.#epoch;
     this.#chunks = 0;
-    this.#append(formatPromotion({ epoch, node: 1, session: 1, entry_format: 'tree' }));
+    this.#append(formatPromotion({ epoch, node: 1, session: 1 }));
     const path = join(this.#top, REPLICATED);
     const paths = { path, configured_path: path, state_path: join(this.#top, STATE), private_paths: [] };
     const settings = {
       ...paths,
       ignore: [],
-      databases: [],
+      // Releases 0.4.0 and 0.5.0 require this field.
+      ...{ databases: [] },
       is_own: false,
       journal: 'j',
       entry: 0,
@@ -240,7 +241,8 @@ export class Primary {
         has_output,
         paused: program.paused,
         is_held: false,
-        format: 5,
+        // Release 0.5.0 sends attachments only with this field.
+        ...{ format: 5 },
         window_bytes: 2 ** 19,
       };
       this.#log(`cut ${JSON.stringify(request)}`);

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { fitsLog } from '../../../src/core/types/value.js';
 import {
   respondToEpochCheck,
@@ -17,6 +17,7 @@ import {
   type Epochs,
 } from '../../../src/keep/common/log-entries.js';
 import { MAX_CHUNK_BYTES } from '../../../src/keep/store/records.js';
+import { formatChangesetChunk, formatChangesetPromotion } from '../legacy/encoder.js';
 
 const integerFrom = (least: number): fc.Arbitrary<number> =>
   fc.integer({ min: least, max: Number.MAX_SAFE_INTEGER });
@@ -44,22 +45,31 @@ function foldAll(epochs: Epochs, session: number, ...values: string[]) {
 }
 
 const part = (epoch: number, no: number, content: string, is_last = true): string =>
-  formatChunk({ epoch, no, is_last, content });
+  formatChangesetChunk({ epoch, no, is_last, content });
 
 /** Epoch 1, with node 2 as the primary in session 7. */
-const held = applyEntry(NO_EPOCH, formatPromotion({ epoch: 1, node: 2, session: 7 }), 7).epochs;
+const held = applyEntry(NO_EPOCH, formatChangesetPromotion({ epoch: 1, node: 2, session: 7 }), 7).epochs;
 
 describe('keep, log entries', () => {
-  it('round-trip, and are parsed only in their canonical form', () => {
-    expect(formatPromotion({ epoch: 2, node: 3, session: 131077 })).to.equal(
+  it('round-trip, and are parsed only in their canonical form', async () => {
+    expect(formatChangesetPromotion({ epoch: 2, node: 3, session: 131077 })).to.equal(
       '{"hold":2,"node":3,"session":131077}',
     );
+    const promotion = formatPromotion({ epoch: 2, node: 3, session: 7 });
+    expect(promotion).to.equal('{"hold":2,"node":3,"session":7,"format":2}');
+    expect(parsePromotion(promotion)).to.eql({ epoch: 2, node: 3, session: 7, entry_format: 'tree' });
+    expect(formatChunk({ epoch: 2, no: 1, is_last: true, content: 'A' })).to.equal(part(2, 1, 'A'));
     expect(part(2, 17, '5Vb-_')).to.equal('{"hold":2,"no":17,"pages":"5Vb-_"}');
     expect(part(2, 18, '7X0H', false)).to.equal('{"hold":2,"no":18,"part":"7X0H"}');
-    fc.assert(
-      fc.property(holds, (hold) => void expect(parsePromotion(formatPromotion(hold))).to.deep.equal(hold)),
+    await fc.assert(
+      fc.property(
+        holds,
+        (hold) => void expect(parsePromotion(formatChangesetPromotion(hold))).to.deep.equal(hold),
+      ),
     );
-    fc.assert(fc.property(parts, (one) => void expect(parseChunk(formatChunk(one))).to.deep.equal(one)));
+    await fc.assert(
+      fc.property(parts, (one) => void expect(parseChunk(formatChangesetChunk(one))).to.deep.equal(one)),
+    );
     const others = [
       '{"hold":2, "node":3,"session":131077}',
       '{"hold":02,"node":3,"session":131077}',
@@ -84,9 +94,9 @@ describe('keep, log entries', () => {
     expect(fitsLog(part(most, most, content))).to.equal(true);
   });
 
-  it('that are invalid get an error response and leave the state unchanged', () => {
+  it('that are invalid get an error response and leave the state unchanged', async () => {
     const some = fc.oneof(fc.string(), fc.json(), fc.constantFrom('', '\0', '\ud800', '{"hold":'));
-    fc.assert(
+    await fc.assert(
       fc.property(some, (text) => {
         const { epochs, answer, action } = applyEntry(held, text, 7);
         expect(epochs).to.deep.equal(held);
@@ -101,7 +111,8 @@ describe('keep, log entries', () => {
 
 describe('keep, epochs', () => {
   it('begin only in sequence (R1)', () => {
-    const of = (epoch: number, node: number): string => formatPromotion({ epoch, node, session: node + 5 });
+    const of = (epoch: number, node: number): string =>
+      formatChangesetPromotion({ epoch, node, session: node + 5 });
     const { answers, epochs } = foldAll(
       NO_EPOCH,
       1,
@@ -166,7 +177,7 @@ describe('keep, epochs', () => {
     const next = foldAll(
       partial.epochs,
       9,
-      formatPromotion({ epoch: 2, node: 1, session: 9 }),
+      formatChangesetPromotion({ epoch: 2, node: 1, session: 9 }),
       part(2, 1, 'd'),
     );
     expect(next.deeds).to.deep.equal([{ type: 'begin' }, { type: 'apply', content: 'd', file: 0 }]);

@@ -16,23 +16,20 @@ const MIB = 2 ** 20;
 describe('--keep DIR with attachments', () => {
   const newPair = usePair();
 
-  async function promoted(format = 5): Promise<Pair> {
+  async function promoted(): Promise<Pair> {
     const pair = newPair();
-    pair.request = { format, window_bytes: WINDOW_BYTES.min };
+    pair.request = { window_bytes: WINDOW_BYTES.min };
     await pair.promote();
     await pair.cut();
     return pair;
   }
 
-  for (const format of [4, 5]) {
-    it(`sends a large change ${format < 5 ? 'inline' : 'as attachments'} in format ${format}`, async () => {
-      const pair = await promoted(format);
-      fs.writeFileSync(pair.primary.at('file'), randomBytes(5 * MIB));
-      const characters = await pair.cut();
-      expect(characters > 5 * MIB, `${characters} characters`).to.equal(format < 5);
-      expect(await pair.replicated()).to.deep.equal(describeTree(pair.primary.path));
-    });
-  }
+  it('sends a large change as attachments', async () => {
+    const pair = await promoted();
+    fs.writeFileSync(pair.primary.at('file'), randomBytes(5 * MIB));
+    expect(await pair.cut()).to.be.below(5 * MIB);
+    expect(await pair.replicated()).to.deep.equal(describeTree(pair.primary.path));
+  });
 
   it('sends a change inline if no draft can be written', async () => {
     const pair = await promoted();
@@ -81,7 +78,6 @@ describe('--keep DIR with attachments', () => {
         hasLeft: () => false,
         whyHeld: () => Promise.resolve(undefined),
         isReplicated: () => true,
-        format: () => 5,
         attachments: {
           release: (name) => Promise.resolve(void released.push(name)),
           releaseAll: () => Promise.resolve(),

@@ -4,7 +4,6 @@ import { basename, join } from 'node:path';
 import { disk } from '../../../src/journal/storage.js';
 import { flushFiles } from '../../../src/keep/store/flush.js';
 import { eventually } from '../../support/process.js';
-import { withDatabases } from '../databases/support.js';
 import { usePair, type Machine, type Pair } from './support.js';
 
 describe('keep, directory: a failed flush', () => {
@@ -53,67 +52,64 @@ describe('keep, directory: a failed flush', () => {
     );
   });
 
-  for (const flag of ['DIR', 'FILE']) {
-    /** Returns a pair whose replica has written a file, and the path of that file. */
-    async function withFile(): Promise<[Pair, string]> {
-      const pair = flag === 'FILE' ? withDatabases(newPair()) : newPair();
-      const pathOn = (machine: Machine): string => machine.databases[0] ?? machine.at('file');
-      await pair.promote();
-      fs.writeFileSync(pathOn(pair.primary), 'data');
-      await pair.cut();
-      await pair.replica.follow();
-      return [pair, pathOn(pair.replica)];
-    }
-
-    /** The page cache hides the lost writeback from a comparison, so only a new file is known to be intact. */
-    async function expectRewritten(path: string, act: () => Promise<void>): Promise<void> {
-      const before = await fs.promises.open(path);
-      try {
-        await act();
-        expect((await before.stat()).nlink, 'names of the unflushed file').to.equal(0);
-        expect(fs.readFileSync(path, 'utf8')).to.equal('data');
-      } finally {
-        await before.close();
-      }
-    }
-
-    /** Resolves when the periodic flush of a replica's file has failed, after `meanwhile`. */
-    function failFlush(machine: Machine, path: string, meanwhile?: () => Promise<unknown>): Promise<void> {
-      const flush = async (): Promise<void> => {
-        await machine.service.status({ pids: [], entry: 0 });
-        await eventually('the warning', () => machine.logged.find((line) => line.includes('Check the disk')));
-      };
-      return failingOnce(basename(path), flush, meanwhile);
-    }
-
-    it(`makes a replica write the file again (--keep ${flag})`, async () => {
-      const [{ replica }, path] = await withFile();
-      await expectRewritten(path, async () => {
-        await failFlush(replica, path);
-        await replica.follow();
-      });
-    });
-
-    it(`ends the epoch of a promotion that has overtaken it (--keep ${flag})`, async () => {
-      const [pair, path] = await withFile();
-      const machine = pair.replica;
-      await expectRewritten(path, async () => {
-        await failFlush(machine, path, () => pair.promote(machine));
-        expect(await pair.step().catch(String)).to.include('Check the disk');
-        await pair.promote(machine);
-      });
-    });
-
-    it(`is not repeated to record the file as verified (--keep ${flag})`, async () => {
-      const [{ replica }, path] = await withFile();
-      const { ino } = fs.statSync(path);
-      await expectRewritten(path, async () => {
-        await failingOnce(basename(path), () => replica.service.release());
-        await replica.follow();
-        await replica.service.release();
-      });
-      const known = fs.readFileSync(join(replica.state, 'known'), 'utf8');
-      expect(known).to.not.match(new RegExp(`^${ino}/`, 'm'));
-    });
+  /** Returns a pair whose replica has written a file, and the path of that file. */
+  async function withFile(): Promise<[Pair, string]> {
+    const pair = newPair();
+    await pair.promote();
+    fs.writeFileSync(pair.primary.at('file'), 'data');
+    await pair.cut();
+    await pair.replica.follow();
+    return [pair, pair.replica.at('file')];
   }
+
+  /** The page cache hides the lost writeback from a comparison, so only a new file is known to be intact. */
+  async function expectRewritten(path: string, act: () => Promise<void>): Promise<void> {
+    const before = await fs.promises.open(path);
+    try {
+      await act();
+      expect((await before.stat()).nlink, 'names of the unflushed file').to.equal(0);
+      expect(fs.readFileSync(path, 'utf8')).to.equal('data');
+    } finally {
+      await before.close();
+    }
+  }
+
+  /** Resolves when the periodic flush of a replica's file has failed, after `meanwhile`. */
+  function failFlush(machine: Machine, path: string, meanwhile?: () => Promise<unknown>): Promise<void> {
+    const flush = async (): Promise<void> => {
+      await machine.service.status({ pids: [], entry: 0 });
+      await eventually('the warning', () => machine.logged.find((line) => line.includes('Check the disk')));
+    };
+    return failingOnce(basename(path), flush, meanwhile);
+  }
+
+  it(`makes a replica write the file again`, async () => {
+    const [{ replica }, path] = await withFile();
+    await expectRewritten(path, async () => {
+      await failFlush(replica, path);
+      await replica.follow();
+    });
+  });
+
+  it(`ends the epoch of a promotion that has overtaken it`, async () => {
+    const [pair, path] = await withFile();
+    const machine = pair.replica;
+    await expectRewritten(path, async () => {
+      await failFlush(machine, path, () => pair.promote(machine));
+      expect(await pair.step().catch(String)).to.include('Check the disk');
+      await pair.promote(machine);
+    });
+  });
+
+  it(`is not repeated to record the file as verified`, async () => {
+    const [{ replica }, path] = await withFile();
+    const { ino } = fs.statSync(path);
+    await expectRewritten(path, async () => {
+      await failingOnce(basename(path), () => replica.service.release());
+      await replica.follow();
+      await replica.service.release();
+    });
+    const known = fs.readFileSync(join(replica.state, 'known'), 'utf8');
+    expect(known).to.not.match(new RegExp(`^${ino}/`, 'm'));
+  });
 });

@@ -40,9 +40,6 @@ export class Machine {
   service!: DirectoryService;
   ignore: string[] = [];
   private_paths: string[] = [];
-  has_adopt_flag = false;
-  databases: string[] = [];
-  filter: DirectorySettings['filter'];
   configured_path: string | undefined;
   aliases: DirectorySettings['aliases'];
   /** Whether the capture has requested a pause of the program ahead of a cut. */
@@ -77,21 +74,19 @@ export class Machine {
 
   get settings(): DirectorySettings {
     const is_own = readDirectoryMarker(this.state) !== undefined;
-    const { state: state_path, ignore, databases, filter } = this;
-    const path = filter === undefined ? this.path : state_path;
-    const common = {
+    const { path, state: state_path, ignore, aliases, configured_path = path } = this;
+    const private_paths = ['.paxosd', ...this.private_paths];
+    return {
       path,
       state_path,
-      configured_path: this.configured_path ?? path,
-      aliases: this.aliases,
-      databases,
+      configured_path,
+      aliases,
       is_own,
       journal: 'j',
       entry: 0,
+      ignore,
+      private_paths,
     };
-    if (filter !== undefined) return { ...common, filter };
-    const private_paths = ['.paxosd', ...this.private_paths];
-    return { ...common, ignore, private_paths, has_adopt_flag: this.has_adopt_flag };
   }
 
   at(...names: string[]): string {
@@ -148,9 +143,7 @@ export class Pair {
 
   hold(): number {
     this.#no = 0;
-    this.append(
-      formatPromotion({ epoch: ++this.epoch, node: this.primary.number, session: 1, entry_format: 'tree' }),
-    );
+    this.append(formatPromotion({ epoch: ++this.epoch, node: this.primary.number, session: 1 }));
     return this.epoch;
   }
 

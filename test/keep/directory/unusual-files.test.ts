@@ -9,7 +9,7 @@ import { MAX_SET_ASIDE_DIRECTORIES } from '../../../src/keep/checkout/displaced.
 import { MAX_FILE_BYTES } from '../../../src/keep/store/records.js';
 import { isTrusted, testFileSystem } from '../../../src/keep/fs/file-system.js';
 import { describeTree, usePair, type Pair } from './support.js';
-import { itUnless, lacks, lacksPrograms, lacksUserSwitch, skipIf } from '../../support/skipping.js';
+import { itUnless, lacks, lacksPrograms } from '../../support/skipping.js';
 
 const UNPRIVILEGED_UID = 65_534;
 const MIB = 2 ** 20;
@@ -27,8 +27,7 @@ async function withoutRoot(pair: Pair, act: () => Promise<void>): Promise<void> 
 describe('keep, directory: unusual files and permissions on the primary', () => {
   const newPair = usePair();
 
-  it('replicates its own file that has no permissions, and leaves the mode as it was', async function () {
-    skipIf(this, lacksUserSwitch());
+  it('replicates its own file that has no permissions, and leaves the mode as it was', async () => {
     const pair = newPair();
     const { primary } = pair;
     await withoutRoot(pair, async () => {
@@ -51,8 +50,7 @@ describe('keep, directory: unusual files and permissions on the primary', () => 
   });
 
   for (const mode of [0, 0o300, 0o644]) {
-    it(`replicates its own nested directories of mode ${mode.toString(8)}, also after a failover`, async function () {
-      skipIf(this, lacksUserSwitch());
+    it(`replicates its own nested directories of mode ${mode.toString(8)}, also after a failover`, async () => {
       const pair = newPair();
       const { primary, replica } = pair;
       const expectQuiet = async (): Promise<void> => {

@@ -1,4 +1,5 @@
 import { deflateRawSync } from 'node:zlib';
+import type { Chunk, Promotion } from '../../../src/keep/common/log-entries.js';
 import {
   addToSum,
   CHUNK_HEADER_BYTES,
@@ -10,6 +11,15 @@ import {
 } from '../../../src/keep/legacy/changeset.js';
 
 /** Writes changesets as releases up to 0.4.0 do, for the tests of their reader. */
+
+export function formatChangesetPromotion({ epoch, node, session, files = 1 }: Promotion): string {
+  return `{"hold":${epoch},"node":${node},"session":${session}${files === 1 ? '' : `,"files":${files}`}}`;
+}
+
+export function formatChangesetChunk({ epoch, no, is_last, content, file = 0 }: Chunk): string {
+  const which = file === 0 ? '' : `"file":${file},`;
+  return `{"hold":${epoch},"no":${no},${which}"${is_last ? 'pages' : 'part'}":"${content}"}`;
+}
 
 /** A modified page. Both buffers are reused for the next page. */
 export interface ChangedPage {

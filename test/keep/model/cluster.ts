@@ -261,7 +261,7 @@ export class ModelCluster implements World {
     const witness = {};
     this.#link_checks = new LinkChecks({
       schedule: this.schedule,
-      nodes: this.#is_pair ? 2 : 3,
+      nodes: this.is_pair ? 2 : 3,
       drops: firewall,
       processOf: (index) => this.nodes[index]?.incarnation ?? witness,
       phaseOf: (index) => (this.nodes[index] ? phaseOf(this.#reportOf(this.nodes[index])) : 'replica'),
@@ -271,7 +271,7 @@ export class ModelCluster implements World {
     this.#link_checks = undefined;
   }
 
-  get #is_pair(): boolean {
+  get is_pair(): boolean {
     return this.#options.layout === 'a pair';
   }
 
@@ -280,7 +280,7 @@ export class ModelCluster implements World {
   }
 
   #isIsolatedFor({ machine }: Node, voter: number): boolean {
-    if (this.#is_pair) return this.#link_checks?.faultOf(machine.index, voter) === 'tcp';
+    if (this.is_pair) return this.#link_checks?.faultOf(machine.index, voter) === 'tcp';
     return this.#link_checks?.excludes(machine.index, voter) === true;
   }
 
@@ -289,7 +289,7 @@ export class ModelCluster implements World {
     if (this.traffic?.isSlow(node.machine.index) === true) return false;
     const excludes = (other: Node): boolean =>
       this.#isIsolatedFor(other, node.machine.index) &&
-      (!this.#is_pair || (node.is_blocked && this.#observerOf(other).monitor.verdict !== undefined));
+      (!this.is_pair || (node.is_blocked && this.#observerOf(other).monitor.verdict !== undefined));
     return this.#isConnected(node) && !(this.#link_checks !== undefined && this.nodes.some(excludes));
   }
 
@@ -334,7 +334,7 @@ export class ModelCluster implements World {
     const connected = this.#has_majority ? this.nodes.filter((node) => this.#mayLead(node)) : [];
     const mayClaim = (node: Node): boolean =>
       node === this.primary || this.#observerOf(node).monitor.verdict !== undefined;
-    const needs_claim = this.#is_pair && connected.length === 1;
+    const needs_claim = this.is_pair && connected.length === 1;
     const candidates = needs_claim ? connected.filter(mayClaim) : connected;
     this.leader = candidates.length === 0 ? undefined : this.random.pick(candidates);
   }
@@ -375,7 +375,6 @@ export class ModelCluster implements World {
       session: clientId(session),
       runs: servedEpoch(state, is_serving, this.leader !== undefined && this.#isConnected(node)),
       fronts: '',
-      file: '',
       is_failing: isFailing(state) || is_too_slow,
       ...(checked_ms < CHECK_MS && { problem: 'it is checking its files', is_warning: true }),
       ...(node === this.last_resort && { is_last_resort: true }),
@@ -467,7 +466,7 @@ export class ModelCluster implements World {
       epochs,
       voters,
       leadership: leads ? 'self' : knows_leader ? 'other' : 'none',
-      is_pair: this.#is_pair,
+      is_pair: this.is_pair,
       is_refusing: probe.is_refusing,
     };
     monitor.poll(now_ms, sample);

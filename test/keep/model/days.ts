@@ -5,7 +5,7 @@
  * 1. The program restarts exactly as often as the fault needs, so never for a stall below the grace period.
  * 2. No fault of one machine makes clients wait for longer than `MAX_WAIT_MS` plus the program's start.
  */
-import { DEFAULT_GRACE_MS } from '../../../src/keep/primary/primary-monitor.js';
+import { DEFAULT_GRACE_MS, FUTILE_VERDICT_MS } from '../../../src/keep/primary/primary-monitor.js';
 import { SLOW_GRACE_PERIODS, SWITCHOVER_GRACE_PERIODS } from '../../../src/keep/primary/slow-primary.js';
 import type { Firewall, Transport } from '../../system/simulator/world/link-checks.js';
 import { ModelCluster, type ClusterOptions } from './cluster.js';
@@ -82,6 +82,9 @@ function blockPrimary(cluster: ModelCluster, dropped: Transport): void {
   });
 }
 
+/** The length of a silence after which a verdict is fresh, with a margin for the intervals of greetings and polls. */
+const FRESH_VERDICT = { from_ms: DEFAULT_GRACE_MS - 500, to_ms: DEFAULT_GRACE_MS + FUTILE_VERDICT_MS + 500 };
+
 /** These concern several machines, so no failover could shorten the wait. */
 const SHARED = [
   'each machine pauses for 1.2 s every 15 s',
@@ -106,8 +109,12 @@ const HARMLESS: Readonly<Record<string, Fault>> = {
     }
   },
   'the whole network fails': (cluster) => {
+    const duration_ms = cluster.random.between(1_000, 30_000);
+    // The replica of a pair takes this for a failure of the primary, and may act on a verdict that is not yet futile.
+    const is_ambiguous =
+      cluster.is_pair && duration_ms > FRESH_VERDICT.from_ms && duration_ms < FRESH_VERDICT.to_ms;
     cluster.is_network_down = true;
-    cluster.advance(cluster.random.between(1_000, 30_000));
+    cluster.advance(is_ambiguous ? FRESH_VERDICT.to_ms : duration_ms);
     cluster.is_network_down = false;
   },
   'one replica loses its link to the primary': (cluster) => {

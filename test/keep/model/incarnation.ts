@@ -373,10 +373,6 @@ export class Incarnation {
       );
       return;
     }
-    // A run that measures the cost of faults has no planned restarts.
-    if (random.chance(0.002) && this.world.start_ms === undefined) {
-      this.later(random.between(0, 5), () => this.handle({ type: 'restart' }));
-    }
     const upto = commits.length;
     this.#captured = upto;
     this.#is_idle = upto === this.#confirmed && this.#waiting.length === 0;

@@ -71,7 +71,7 @@ describe('keep, model', function () {
     for (let seed = 1; seed <= ENOUGH_SEEDS; seed++) {
       const { violation, counters: seen } = run(seed);
       if (violation !== undefined) {
-        expect.fail(`npm run sim:keep -- --seed ${seed} shows how it fails: ${violation.message}`);
+        expect.fail(`npm run seeded -- replication --seed ${seed} shows how it fails: ${violation.message}`);
       }
       counters.merge(seen);
     }

@@ -45,7 +45,6 @@ export const openShells: Action = {
 /** As an editor does, or a program with shared memory. On the primary, its writes would rightly be replicated. */
 export const openUpload: Action = {
   name: 'open-upload',
-  needs_directory: true,
   needs_replica: true,
   async run(operator, machine, random) {
     const { deployment } = operator;
@@ -111,8 +110,7 @@ async function commitAtNextChange(
   const shell = operator.spawnShell('database', machine.database('rollback'));
   const id = operator.uniqueName('row');
   // Without a journal file and flushes, the commit is short enough to fall within the update.
-  const journal = deployment.mode === 'directory' ? ['pragma journal_mode = memory'] : [];
-  await shell.run('pragma synchronous = off', ...journal);
+  await shell.run('pragma synchronous = off', 'pragma journal_mode = memory');
   const is_prepared = random.chance(0.7);
   if (is_prepared) await shell.run('begin', insertion(id));
   const commands = is_prepared ? ['.wait', 'commit'] : ['.wait', insertion(id)];

@@ -1,5 +1,5 @@
 /** Three real nodes that run `program.py`, and its client. */
-import { mkdirSync, mkdtempSync, readdirSync, renameSync, truncateSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, renameSync, truncateSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { requestMembers } from '../../../src/cli/commands/members-request.js';
 import { parseAddress } from '../../../src/index.js';
@@ -7,9 +7,7 @@ import { STABLE_PRIMARY_FLAGS } from '../../support/cluster.js';
 import { http, type HttpResponse } from '../../support/node-host.js';
 import { runToEnd, WAIT_TIMEOUT_MS } from '../../support/process.js';
 import { requireProgress, Violation } from '../../support/violation.js';
-import { DATABASES, PROGRAM, type OperatorMachine, type Database } from './machine.js';
-
-export type Mode = 'directory' | 'databases';
+import { PROGRAM, type OperatorMachine, type Database } from './machine.js';
 
 /** The period of one primary. */
 export interface Epoch {
@@ -47,7 +45,6 @@ export class Deployment {
   #requests = 0;
 
   private constructor(
-    readonly mode: Mode,
     readonly machines: readonly OperatorMachine[],
     readonly trace: (text: string) => void,
   ) {
@@ -57,14 +54,11 @@ export class Deployment {
   /** Installs the data on the first machine. Starts nothing. */
   static async install(
     machines: readonly OperatorMachine[],
-    mode: Mode,
     trace: (text: string) => void,
   ): Promise<Deployment> {
-    if (mode === 'directory') {
-      for (const machine of machines) machine.patterns = SCRATCH_DIRECTORIES.map(patternOf);
-    }
-    await createData(machines[0]!.path, mode);
-    return new Deployment(mode, machines, trace);
+    for (const machine of machines) machine.patterns = SCRATCH_DIRECTORIES.map(patternOf);
+    await createData(machines[0]!.path);
+    return new Deployment(machines, trace);
   }
 
   get primary(): OperatorMachine {
@@ -82,13 +76,10 @@ export class Deployment {
   async start(machine: OperatorMachine): Promise<void> {
     if (this.is_closed) throw new Error('the run has ended');
     this.trace(`start ${machine.name}`);
-    const keep =
-      this.mode === 'directory' ? [`${machine.path}/`] : DATABASES.map((name) => machine.database(name));
     const ignore = machine.patterns.flatMap((pattern) => ['--keep-ignore', pattern]);
     try {
-      await machine.node.start(...machine.flags(...keep), ...ignore, ...TIMING_FLAGS);
+      await machine.node.start(...machine.flags(`${machine.path}/`), ...ignore, ...TIMING_FLAGS);
     } catch (error) {
-      if (machine.renameEditedDatabase()) return this.start(machine);
       throw new Violation('unavailable', `${machine.name} does not start: ${String(error)}`);
     }
   }
@@ -204,11 +195,7 @@ export class Deployment {
   }
 
   async #setAsideCopies(machine: OperatorMachine): Promise<readonly string[]> {
-    if (this.mode === 'directory') return (await machine.node.status())?.kept?.directory?.set_aside ?? [];
-    const directory = join(machine.path, 'db');
-    return readdirSync(directory)
-      .filter((name) => name.includes('.before-'))
-      .map((name) => join(directory, name));
+    return (await machine.node.status())?.kept?.directory?.set_aside ?? [];
   }
 }
 
@@ -216,11 +203,10 @@ export function patternOf(scratch_directory: string): string {
   return `/${scratch_directory}/`;
 }
 
-async function createData(top: string, mode: Mode): Promise<void> {
+async function createData(top: string): Promise<void> {
   mkdirSync(join(top, 'db'), { recursive: true });
   const { code, stderr } = await runToEnd(['python3', '-I', '-S', PROGRAM, top, 'create']);
   if (code !== 0) throw new Error(`cannot create the databases: ${stderr}`);
-  if (mode === 'databases') return;
   for (const name of ['uploads', 'settings', 'shared/private']) {
     mkdirSync(join(top, name), { recursive: true });
   }

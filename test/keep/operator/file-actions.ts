@@ -30,7 +30,6 @@ const TRANSFERS: readonly ((from: string, name: string, to: string) => Command[]
 export const addFiles: Action = {
   name: 'add-files',
   weight: 4,
-  needs_directory: true,
   async run(operator, machine, random) {
     const parent = random.pick(['.', '.', 'settings', 'db', 'inbox', ...SCRATCH_DIRECTORIES]);
     const is_scratch = SCRATCH_DIRECTORIES.some((name) => name === parent);
@@ -41,7 +40,6 @@ export const addFiles: Action = {
 export const overwriteFile: Action = {
   name: 'overwrite-file',
   weight: 2,
-  needs_directory: true,
   async run(operator, machine, random) {
     if (operator.overwrites === SETTINGS_FILES) return;
     const name = `${operator.overwrites++}.conf`;
@@ -97,7 +95,6 @@ export const archiveDirectory: Action = {
 export const changeOwner: Action = {
   name: 'change-owner',
   weight: 2,
-  needs_directory: true,
   async run(operator, machine, random) {
     const { deployment, oracle } = operator;
     if (process.getuid?.() !== 0) return;

@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, readFileSync, renameSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { hasCode } from '../../../src/common/errors.js';
 import { gone, PROJECT } from '../../support/process.js';
@@ -6,12 +6,11 @@ import { ProgramMachine } from '../../support/program-machine.js';
 
 export const PROGRAM = `${PROJECT}test/keep/operator/program.py`;
 
-/** The databases of `program.py`. With `--keep FILE`, paxosd switches all of them to WAL mode. */
+/** The databases of `program.py`. */
 export const DATABASES = ['wal-open', 'wal-closed', 'rollback'] as const;
 export type Database = (typeof DATABASES)[number];
 
 export class OperatorMachine extends ProgramMachine {
-  readonly path = join(this.directory, 'files');
   readonly name = basename(this.directory);
   /** Where the operator moves the copies that a node has set aside. */
   readonly archive = join(this.directory, 'archive');
@@ -33,16 +32,6 @@ export class OperatorMachine extends ProgramMachine {
     for (const pid of descendants) unlessExited(() => process.kill(pid, 'SIGKILL'));
     await ended;
     await Promise.all(descendants.map(gone));
-  }
-
-  /** Follows the instructions with which a node of `--keep FILE` refuses to start. Returns false for other output. */
-  renameEditedDatabase(): boolean {
-    const path = /--keep: (\S+) was modified while the node was stopped/.exec(this.node.process.stderr)?.[1];
-    if (path === undefined) return false;
-    for (const suffix of ['', '-wal']) {
-      if (existsSync(path + suffix)) renameSync(path + suffix, `${path}.edited${suffix}`);
-    }
-    return true;
   }
 }
 

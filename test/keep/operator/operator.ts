@@ -9,8 +9,6 @@ export interface Choice {
   readonly name: string;
   /** The relative frequency; 1 by default. */
   readonly weight?: number;
-  /** Whether it applies only to `--keep DIR`. */
-  readonly needs_directory?: boolean;
 }
 
 /** Something that the operator does on one machine. It does not change the roles. */
@@ -78,8 +76,8 @@ export class Operator {
    * and a shell that was opened on the current primary. A shell from before the promotion must not block the program.
    */
   isBlocked(database: Database): boolean {
-    const { mode, epoch } = this.deployment;
-    if (mode !== 'directory' || database !== 'rollback') return false;
+    const { epoch } = this.deployment;
+    if (database !== 'rollback') return false;
     return this.shells
       .filter((open) => open.machine === epoch.primary && open.epoch >= epoch.number)
       .some((open) => open.database === database && open.is_in_transaction);

@@ -79,7 +79,6 @@ export class Oracle {
     const acknowledged = new Map(deployment.acknowledged);
     const audit = await deployment.requireResponse('the audit', () => deployment.request('GET', '/audit'));
     this.checkAudit(audit, acknowledged);
-    if (deployment.mode === 'databases') return;
     await this.#checkPrimaryDirectory();
     await this.#checkAddedFiles();
   }
@@ -103,7 +102,6 @@ export class Oracle {
       const retained = manual_writes.find((id) => this.replica_writes.has(id));
       if (retained !== undefined) throw new Violation('replica-write', `${place} has the row ${retained}`);
     }
-    if (this.#deployment.mode === 'databases') return;
     const intact = new Set(uploads);
     const damaged = [...acknowledged.keys()].find((id) => !intact.has(id));
     if (damaged !== undefined) {

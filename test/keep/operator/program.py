@@ -13,7 +13,7 @@ import json
 import sqlite3
 import sys
 import threading
-from contextlib import closing, suppress
+from contextlib import closing
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
@@ -126,8 +126,4 @@ elif COMMAND == "audit":
     print(json.dumps(audit()))
 else:
     OPEN_CONNECTIONS["wal-open"] = connect("wal-open")
-    # With --keep FILE, a node looks for a misconfigured path until the program has opened its databases.
-    for database in JOURNAL_MODES:
-        with suppress(sqlite3.DatabaseError):
-            execute(database, "pragma schema_version")
     ThreadingHTTPServer(("127.0.0.1", int(ARGUMENTS[0])), Handler).serve_forever()

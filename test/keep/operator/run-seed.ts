@@ -9,7 +9,7 @@ import { installDeployment } from '../../support/deployment.js';
 import { SeededRandom } from '../../support/random.js';
 import { releasedScript } from '../../support/releases.js';
 import { Violation } from '../../support/violation.js';
-import { Deployment, type Mode } from './deployment.js';
+import { Deployment } from './deployment.js';
 import { DATABASES, OperatorMachine } from './machine.js';
 import { Operator, pickWeighted } from './operator.js';
 import { Oracle } from './oracle.js';
@@ -37,9 +37,8 @@ const WRITE_INTERVAL_MS = 150;
 
 export async function runSeed(options: SeedOptions): Promise<SeedResult> {
   const { seed, release, signal } = options;
-  const mode = seed % 4 === 0 ? 'databases' : 'directory';
-  const title = `seed ${seed} (--keep ${mode === 'directory' ? 'DIR' : 'FILE'})`;
-  const steps = planOf(options, mode);
+  const title = `seed ${seed}`;
+  const steps = planOf(options);
   const script = release && (await releasedScript(release));
   const { cluster, machines } = await installDeployment(OperatorMachine, { script });
   const started_ms = Date.now();
@@ -49,7 +48,7 @@ export async function runSeed(options: SeedOptions): Promise<SeedResult> {
     lines.push(line);
     options.onTrace?.(line);
   };
-  const deployment = await Deployment.install(machines, mode, trace);
+  const deployment = await Deployment.install(machines, trace);
   const operator = new Operator(deployment, new Oracle(deployment, release !== undefined));
   const begun: string[] = [];
   let passed = false;
@@ -66,7 +65,10 @@ export async function runSeed(options: SeedOptions): Promise<SeedResult> {
       writeFileSync(join(cluster.directory, `${name}.log`), node.output);
     }
     const flags = `--seed ${seed}${release === undefined ? '' : ` --release ${release}`} --steps ${begun.join(',')}`;
-    const ending = [`Logs and files: ${cluster.directory}`, `Replay: npm run test:operator -- ${flags}`];
+    const ending = [
+      `Logs and files: ${cluster.directory}`,
+      `Replay: npm run seeded -- operator --single-seeds ${flags}`,
+    ];
     const summary = `${title} FAILED: ${cause.replaceAll(`${cluster.directory}/`, '')}`;
     return { passed, report: [summary, ...lines, ...ending].join('\n') };
   } finally {
@@ -77,15 +79,14 @@ export async function runSeed(options: SeedOptions): Promise<SeedResult> {
   }
 }
 
-function planOf({ seed, steps }: SeedOptions, mode: Mode): Step[] {
-  const possible = STEPS.filter(({ needs_directory }) => mode === 'directory' || needs_directory !== true);
+function planOf({ seed, steps }: SeedOptions): Step[] {
   // A generator of its own, so that listing the same steps reproduces their parameters.
   const random = new SeededRandom(~seed);
-  if (typeof steps === 'number') return Array.from({ length: steps }, () => pickWeighted(possible, random));
+  if (typeof steps === 'number') return Array.from({ length: steps }, () => pickWeighted(STEPS, random));
   return steps.map((name) => {
-    const step = possible.find((one) => one.name === name);
+    const step = STEPS.find((one) => one.name === name);
     if (step !== undefined) return step;
-    throw new Error(`seed ${seed} has no step "${name}"; use ${possible.map((one) => one.name).join(', ')}`);
+    throw new Error(`seed ${seed} has no step "${name}"; use ${STEPS.map((one) => one.name).join(', ')}`);
   });
 }
 

@@ -59,10 +59,8 @@ function stepOf(action: Action): Step {
 
 async function actOn(operator: Operator, machine: OperatorMachine, random: SeededRandom): Promise<void> {
   const possible = ACTIONS.filter(
-    ({ needs_directory = false, needs_replica = false, needs_service = false }) =>
-      !needs_service &&
-      (!needs_directory || operator.deployment.mode === 'directory') &&
-      (!needs_replica || operator.isReplica(machine)),
+    ({ needs_replica = false, needs_service = false }) =>
+      !needs_service && (!needs_replica || operator.isReplica(machine)),
   );
   for (let count = random.below(MAX_ACTIONS + 1); count > 0; count--) {
     await pickWeighted(possible, random).run(operator, machine, random);
@@ -178,7 +176,7 @@ const loseMajority: Step = {
   name: 'lose-majority',
   weight: 2,
   async run(operator, random) {
-    const { primary, replicas, mode } = operator.deployment;
+    const { primary, replicas } = operator.deployment;
     await changeRoles(operator, async () => {
       for (const machine of replicas) await stopOrCrash(operator, machine, random);
       await requireProgress(
@@ -187,7 +185,7 @@ const loseMajority: Step = {
         () => `${primary.name} does not pause the program without a majority`,
       );
       operator.trace(`${primary.name} is paused`);
-      if (mode === 'directory') await addFiles.run(operator, primary, random);
+      await addFiles.run(operator, primary, random);
       await actOn(operator, primary, random);
       if (random.chance(0.7)) await stopOrCrash(operator, primary, random);
       await startAll(operator);
@@ -234,7 +232,6 @@ async function checkStoppedPrimary(operator: Operator, primary: OperatorMachine)
 const changePatterns: Step = {
   name: 'change-patterns',
   weight: 2,
-  needs_directory: true,
   async run(operator, random) {
     const { deployment, oracle } = operator;
     const { primary, replicas, epoch } = deployment;

@@ -1,7 +1,6 @@
 import { expect } from 'chai';
 import { Candidates } from '../../../src/keep/primary/candidates.js';
 import { NO_EPOCH } from '../../../src/keep/common/log-entries.js';
-import { ATTACHMENTS_FORMAT, DIRECTORY_FORMAT } from '../../../src/core/types/configuration.js';
 import { clientId } from '../../../src/core/types/ids.js';
 import type { ReplicationPeers } from '../../../src/cluster/program/node/replication-peers.js';
 import type { ReplicationMember } from '../../../src/cluster/program/program-status.js';
@@ -9,11 +8,11 @@ import type { ReplicationMember } from '../../../src/cluster/program/program-sta
 /** Member 2 is the primary. The tests run as member 1. */
 const PRIMARY: Omit<ReplicationMember, 'idle_ms'> = {
   ...{ node: 2, role: 'voter', address: { address: '10.0.0.2', port: '7001' }, behind: 0, is_present: true },
-  ...{ session: clientId(9), runs: 3, fronts: '8090', file: '', is_failing: false },
+  ...{ session: clientId(9), runs: 3, fronts: '8090', directory: 'empty', is_failing: false },
 };
 
-/** The fields of `ReplicationPeers` in a cluster without earlier releases. */
-const UPGRADED = { format: ATTACHMENTS_FORMAT, raiseFormat: () => undefined };
+/** The fields of `ReplicationPeers` once the log has the format that a primary writes. */
+const UPGRADED = { raiseFormat: () => undefined };
 
 describe('keep, candidates for primary', () => {
   it('transfers the leadership to the primary once that has sent a message 2 s after the election', () => {
@@ -102,14 +101,13 @@ describe('keep, candidates for primary', () => {
     expect(transfers('starting', 1), 'it is sending its data').to.deep.equal([]);
     expect(transfers('stopping', 0), 'it is switching over').to.deep.equal([]);
     expect(transfers('paused', 0, { node: 3 }), 'its epoch has ended').to.deep.equal([]);
-    expect(transfers('starting', 0, {}, { directory: 'copying' }), 'it is migrating').to.deep.equal([]);
   });
 
   it('routes a proxy port to the primary with the latest epoch, but never to this node', () => {
     const epochOfRoute = (...runs: number[]): number | undefined => {
       const members = runs.map((one, i) => ({ ...PRIMARY, node: i + 1, runs: one }));
       const peers = { self: 1, members } as unknown as ReplicationPeers;
-      return new Candidates(peers, () => undefined).proxyOfPrimary(0)?.epoch;
+      return new Candidates(peers, () => undefined).proxyOfPrimary()?.epoch;
     };
     expect(epochOfRoute(0, 3, 4)).to.equal(4);
     expect(epochOfRoute(0, 4, 3)).to.equal(4);
@@ -133,6 +131,7 @@ describe('keep, candidates for primary', () => {
         leader_timeout_ms,
         voters: 3,
         members,
+        ...UPGRADED,
       } as unknown as ReplicationPeers;
       const eligible = new Candidates(replication, () => undefined).eligible({
         ...NO_EPOCH,
@@ -145,10 +144,10 @@ describe('keep, candidates for primary', () => {
   it('logs why the first start waits, unless this replica is merely behind the log', () => {
     const members = [
       { ...PRIMARY, node: 1, runs: 0, idle_ms: 0, directory: 'empty' },
-      { ...PRIMARY, idle_ms: 0 },
+      { ...PRIMARY, idle_ms: 0, directory: undefined },
     ];
     const loggedWith = (state: object): string[] => {
-      const peers = { self: 1, leader_timeout_ms: 400, voters: 2, members, ...state };
+      const peers = { self: 1, leader_timeout_ms: 400, voters: 2, members, ...UPGRADED, ...state };
       const logged: string[] = [];
       const now = performance.now.bind(performance);
       const candidates = new Candidates(peers as unknown as ReplicationPeers, (_, code) => logged.push(code));
@@ -165,26 +164,16 @@ describe('keep, candidates for primary', () => {
     expect(loggedWith({})).to.deep.equal(['keep-waits']);
   });
 
-  it('leaves the source of a migration to its longer grace period, until its directory is committed', () => {
-    const eligible = (idle_ms: number, directory = 'copying'): number[] => {
-      const members = [0, idle_ms, idle_ms].map((ms, i) => ({
-        ...PRIMARY,
-        node: i + 1,
-        idle_ms: ms,
-        directory,
-      }));
-      const peers = { self: 1, leader_timeout_ms: 400, voters: 3, members } as unknown as ReplicationPeers;
-      const epochs = { ...NO_EPOCH, node: 2, has_files: true, is_directory: true } as const;
-      return new Candidates(peers, () => undefined).eligible(epochs).map(({ node }) => node);
-    };
-    expect(eligible(5_000)).to.deep.equal([1, 2]);
-    expect(eligible(5_000, 'files')).to.deep.equal([1]);
-  });
-
   it('prefers any working member to a last resort, and that to one with a problem', () => {
     const reports = [{ is_last_resort: true }, { problem: 'its port is in use' }, { behind: 5 }];
     const members = reports.map((report, i) => ({ ...PRIMARY, node: i + 1, idle_ms: 0, ...report }));
-    const peers = { self: 1, leader_timeout_ms: 400, voters: 3, members } as unknown as ReplicationPeers;
+    const peers = {
+      self: 1,
+      leader_timeout_ms: 400,
+      voters: 3,
+      members,
+      ...UPGRADED,
+    } as unknown as ReplicationPeers;
     const epochs = { ...NO_EPOCH, node: 4, has_files: true, is_directory: true } as const;
     expect(new Candidates(peers, () => undefined).eligible(epochs).map(({ node }) => node)).to.eql([3, 1, 2]);
   });
@@ -199,6 +188,7 @@ describe('keep, candidates for primary', () => {
       voters: 3,
       members,
       witnesses: [],
+      ...UPGRADED,
       is_pair: false,
     };
     const epochs = { ...NO_EPOCH, node: 2, has_files: true, is_directory: true } as const;
@@ -245,7 +235,15 @@ describe('keep, candidates for primary', () => {
   it('logs the state of each voter once it has had no successor for 10 s', () => {
     const reports = [{ session: clientId(0) }, { is_failing: true, problem: 'its disk is full' }];
     const members = reports.map((report, i) => ({ ...PRIMARY, node: i + 1, idle_ms: 0, runs: 0, ...report }));
-    const peers = { self: 1, leads: true, leader_timeout_ms: 400, voters: 3, members, witnesses: [] };
+    const peers = {
+      self: 1,
+      leads: true,
+      leader_timeout_ms: 400,
+      voters: 3,
+      members,
+      witnesses: [],
+      ...UPGRADED,
+    };
     const epochs = { ...NO_EPOCH, node: 3, has_files: true, is_directory: true } as const;
     const logged: string[] = [];
     try {
@@ -264,22 +262,15 @@ describe('keep, candidates for primary', () => {
     expect(logged[0]).to.match(/member 1: it has not connected .*; member 2: its disk is full/);
   });
 
-  it('prefers a member of 0.4.0 while one can take over, and excludes it once the log has the new layout', () => {
+  it('promotes no member until the log has the format that a primary writes', () => {
     const members = [1, 2, 3].map((node) => ({ ...PRIMARY, node, idle_ms: 0 }));
-    const supports = (node: number, format: number): boolean => node === 1 || format <= DIRECTORY_FORMAT;
-    const peers = { self: 1, leader_timeout_ms: 400, voters: 3, members, format: DIRECTORY_FORMAT, supports };
+    let unsupported: string | undefined = 'waiting for the leader';
+    const peers = { self: 1, leader_timeout_ms: 400, voters: 3, members, raiseFormat: () => unsupported };
     const candidates = new Candidates(peers as unknown as ReplicationPeers, () => undefined);
-    const epochs = { ...NO_EPOCH, node: 2, has_files: true };
-    expect(candidates.upgradeWait(epochs)).to.include('member 3');
-    expect(candidates.eligible(epochs).map(({ entry_format }) => entry_format)).to.deep.equal([
-      'tree',
-      undefined,
-      undefined,
-    ]);
-    const converted = { ...epochs, is_directory: true, has_tree: true, databases: 1 } as const;
-    expect(candidates.eligible(converted).map(({ node }) => node)).to.deep.equal([1]);
-    members[2]!.is_failing = true;
-    expect(candidates.upgradeWait(epochs)).to.equal(undefined);
+    const epochs = { ...NO_EPOCH, node: 2, has_files: true, is_directory: true, has_tree: true } as const;
+    expect(candidates.eligible(epochs)).to.deep.equal([]);
+    unsupported = undefined;
+    expect(candidates.eligible(epochs).map(({ node }) => node)).to.deep.equal([1, 2, 3]);
   });
 
   it('reports a majority only if most voters are reachable', () => {
@@ -310,12 +301,14 @@ describe('keep, candidates for primary', () => {
       expect(eligible(true, {}, { ...primary, crashed: NO_EPOCH.epoch + 1 }, {})).to.eql([1, 3]);
     });
 
-    it('starts first on a member that has the database, and nowhere if two databases differ', () => {
+    it('starts first on the member that has files, and nowhere if two have some', () => {
+      const [files, adopt] = [{ directory: 'files' }, { directory: 'adopt' }];
       expect(eligible(false, {}, {}, {})).to.deep.equal([1, 2, 3]);
-      expect(eligible(false, {}, { file: 'a' }, { file: 'a' })).to.deep.equal([2, 3]);
-      expect(eligible(false, {}, { file: 'a' }, { file: 'b' })).to.deep.equal([]);
-      expect(eligible(false, {}, { file: 'a', is_failing: true }, {})).to.deep.equal([]);
-      expect(eligible(false, {}, { file: 'a' })).to.deep.equal([]);
+      expect(eligible(false, {}, files, {})).to.deep.equal([2]);
+      expect(eligible(false, {}, files, files)).to.deep.equal([]);
+      expect(eligible(false, {}, files, adopt)).to.deep.equal([3]);
+      expect(eligible(false, {}, { ...files, is_failing: true }, {})).to.deep.equal([]);
+      expect(eligible(false, {}, files)).to.deep.equal([]);
     });
 
     it('excludes a failing member, and tries one with a known problem last', () => {

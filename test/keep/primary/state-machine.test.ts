@@ -329,16 +329,6 @@ describe('keep, the state machine of the primary', () => {
     expect(apply(state, responded())).to.deep.equal([{ type: 'release', upto: 2 }]);
   });
 
-  it('restarts the program on request, which is not a failure', () => {
-    const state = running();
-    for (let i = 0; i < 5; i++) {
-      expect(apply(state, { type: 'restart' })).to.deep.equal([{ type: 'stop' }]);
-      apply(state, { type: 'ended' }, captured());
-      expect(apply(state, responded())).to.deep.equal([{ type: 'start' }]);
-      expect(isFailing(state)).to.equal(false);
-    }
-  });
-
   it('restarts an exited program in the same epoch, and backs off after repeated failures', () => {
     const state = running();
     const again = (): ProgramEffect[] => {

@@ -1,5 +1,5 @@
 import { mkdirSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { splitWords } from '../../../src/process/shell-words.js';
 import type { Cluster } from '../../support/cluster.js';
 import { ProgramMachine } from '../../support/program-machine.js';
@@ -7,16 +7,14 @@ import type { TriedProgram } from './program.js';
 
 /** Installs a program on every node. A machine's directory is also the program's working directory and HOME. */
 export function machinesOf(cluster: Cluster, program: TriedProgram): Promise<ProgramMachine[]> {
-  const kept = program.directory ?? program.file ?? '';
-  if (kept === '') throw new Error(`the module of ${program.name} has neither "directory" nor "file"`);
   const ignored = (program.ignored ?? []).flatMap((path) => ['--keep-ignore', path]);
 
   class Machine extends ProgramMachine {
     /** Relative to the node's working directory. */
-    readonly path = kept;
+    override readonly path = program.directory;
 
     override async install(): Promise<void> {
-      mkdirSync(join(this.directory, program.directory ?? dirname(kept)), { recursive: true });
+      mkdirSync(join(this.directory, program.directory), { recursive: true });
       await program.install?.(this.directory, this.port, this.node === cluster.nodes[0]);
     }
 

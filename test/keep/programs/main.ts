@@ -8,7 +8,7 @@ import { servingMachine } from '../../support/program-machine.js';
 import { LIVED_IN_NAMES, loadLivedIn } from './lived-in/data-sets.js';
 import { Load, retry } from './load.js';
 import { machinesOf } from './machines.js';
-import { loadProgram, withKeepFile, type TriedProgram } from './program.js';
+import { loadProgram, type TriedProgram } from './program.js';
 import { verify, verifyRows, type Run } from './verify.js';
 
 /** The time for a program to start, and the longest time without an acknowledged write. */
@@ -43,7 +43,6 @@ interface Options {
   readonly batch: number;
   readonly burners: number;
   readonly mb?: number;
-  readonly keepFile?: boolean;
   readonly paxosd?: string;
   readonly log?: string;
   readonly leaderTimeoutMs?: number;
@@ -114,8 +113,7 @@ function countLogCodes(cluster: Cluster, min_level = 0): Map<string, number> {
 function faultsInLogs(cluster: Cluster, kills: number): string[] {
   const counts = countLogCodes(cluster);
   const faults = counts.has('app-damaged') ? ['a replica was damaged, although no disk was'] : [];
-  // With --keep FILE, paxosd restarts a new program once (keep-restarts).
-  const unplanned = (counts.get('keep-starts') ?? 0) - 1 - kills - (counts.get('keep-restarts') ?? 0);
+  const unplanned = (counts.get('keep-starts') ?? 0) - 1 - kills;
   if (unplanned > 0) faults.push(`restarts or failovers of the program without a kill: ${unplanned}`);
   return faults;
 }
@@ -157,8 +155,7 @@ async function tryProgram(program: TriedProgram, cluster: Cluster, options: Opti
 
 async function main(path: string, options: Options): Promise<void> {
   const lived_in = options.mb === undefined ? undefined : await loadLivedIn(path, options.mb);
-  const loaded = lived_in ?? (await loadProgram(path));
-  const program = options.keepFile === true ? withKeepFile(loaded) : loaded;
+  const program = lived_in ?? (await loadProgram(path));
   if (options.batch > 1 && program.connect === undefined) {
     throw new Error(`--batch needs "connect" in the module of ${program.name}`);
   }
@@ -216,10 +213,8 @@ await new Command('try:keep')
   .addOption(
     new Option('--mb <size>', `start with default settings and this much data: ${LIVED_IN_NAMES.join(', ')}`)
       .argParser(integerFrom(1))
-      .conflicts('keepFile')
       .implies({ snapshotLogBytes: LIVED_IN_SNAPSHOT_LOG_BYTES }),
   )
-  .option('--keep-file', 'replicate only the SQLite database (--keep FILE) instead of the directory')
   .option('--paxosd <script>', 'dist/src/cli/paxosd.js of another build to run')
   .option('--log <file>', 'file for the output of the nodes, even if the run passes')
   .option('--leader-timeout-ms <ms>', 'leader timeout of the nodes (default: that of paxosd)', integerFrom(1))

@@ -25,16 +25,14 @@ export interface Connection {
 /** Describes how to run and test a program. It is the default export of a module, and has `write` or `connect`. */
 export interface TriedProgram {
   readonly name: string;
-  /** The replicated directory, relative to the directory of each machine. If absent, `file` is replicated. */
-  readonly directory?: string;
+  /** The replicated directory, relative to the directory of each machine. */
+  readonly directory: string;
   /** Its SQLite database, if it has one, relative to the directory of each machine. */
   readonly file?: string;
   /** An SQL query on `file` that returns all texts that `write` has written. */
   readonly query?: string;
-  /** Paths for `--keep-ignore`, without wildcards: relative to `directory`, or else to the directory of each machine. */
+  /** Paths for `--keep-ignore`, without wildcards, relative to `directory`. */
   readonly ignored?: readonly string[];
-  /** The members that `--keep-file` replaces, so that the writes need no file other than `file`. */
-  readonly with_keep_file?: Partial<TriedProgram>;
   /** The command, which runs in `machine_dir` and listens on this loopback port. */
   run(port: number, machine_dir: string): string;
   /** Prepares a machine before anything runs there. Only the first one may get initial data. */
@@ -61,12 +59,4 @@ export async function loadProgram(path: string): Promise<TriedProgram> {
     throw new Error(`the module of ${program.name} must have either "write" or "connect"`);
   }
   return program;
-}
-
-/** The same program with only its database replicated (`--keep FILE`). */
-export function withKeepFile(program: TriedProgram): TriedProgram {
-  if (program.file === undefined) {
-    throw new Error(`--keep-file needs "file" in the module of ${program.name}`);
-  }
-  return { ...program, ...program.with_keep_file, directory: undefined };
 }

@@ -1,6 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { mkdirSync } from 'node:fs';
-import { basename, dirname, join, relative } from 'node:path';
+import { join, relative } from 'node:path';
 import type { Cluster } from '../../support/cluster.js';
 import { eventually } from '../../support/process.js';
 import { servingMachine, type ProgramMachine } from '../../support/program-machine.js';
@@ -89,15 +88,14 @@ export async function verify(run: Run): Promise<{ faults: string[]; files: numbe
   const texts = [...load.acknowledged.keys()];
   const faults: string[] = [];
   const copy = join(cluster.directory, 'copy');
-  if (directory === undefined) await exportDatabase(run, join(copy, basename(file ?? '')));
-  else await copyEqualDirectory(run, directory, copy);
+  await copyEqualDirectory(run, directory, copy);
   const { files, databases } = listDirectory(copy);
   for (const database of databases) {
     const result = query(join(copy, database), 'pragma integrity_check').trim();
     if (result !== 'ok') faults.push(`integrity_check of ${database}: ${result}`);
   }
   if (file !== undefined && program.query !== undefined) {
-    const path = join(copy, directory === undefined ? basename(file) : relative(directory, file));
+    const path = join(copy, relative(directory, file));
     const rows = new Set(query(path, program.query).match(/text-\d+-\d+-end/g));
     for (const text of texts) if (!rows.has(text)) faults.push(`${text}: the row is missing in ${path}`);
   }
@@ -111,11 +109,4 @@ export async function verify(run: Run): Promise<{ faults: string[]; files: numbe
     faults.push(describeFailure(error));
   }
   return { faults: [...faults, ...unread], files: files.size };
-}
-
-/** Copies the primary's database, for a program without a replicated directory. */
-async function exportDatabase({ program, machines }: Run, path: string): Promise<void> {
-  const source = join((await servingMachine(machines, TIMEOUT_MS)).directory, program.file ?? '');
-  mkdirSync(dirname(path));
-  query(source, `vacuum into '${path.replaceAll("'", "''")}'`);
 }

@@ -745,14 +745,13 @@ describe('the proxy in HTTP mode', () => {
     });
   });
 
-  it('repeats a write and recommends --front-retry, unless that flag is given', async () => {
+  it('repeats no write by default', async () => {
     const program = await manual();
     const { entry } = await rig.cluster('on the primary', program.port, { modes: ['http'] });
     const put = fetchFrom(entry, { method: 'PUT' }, 'small');
     (await program.next()).destroy();
-    (await program.next()).end('repeated');
-    expect([(await put).body, entry.codes]).to.deep.equal(['repeated', ['keep-proxy-retry']]);
-    for (const options of [HTTP, READS, {}]) expect((await rig.node(options)).codes).to.deep.equal([]);
+    const { status, headers } = await put;
+    expect([status, headers['paxosd-outcome']]).to.deep.equal([502, 'unknown']);
   });
 
   for (const route of ROUTES) {

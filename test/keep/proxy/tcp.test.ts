@@ -4,7 +4,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { createServer, type Server, type Socket } from 'node:net';
+import { createServer, type Socket } from 'node:net';
 import { promisify } from 'node:util';
 import {
   MAX_BUFFER_BYTES,
@@ -187,24 +187,21 @@ describe('the proxy in TCP mode', () => {
     expect(await text).to.equal('hello');
   });
 
-  for (const type of ['tunnel', 'there'] as const) {
-    it(`resets the clients of an earlier primary that is unresponsive (${type})`, async () => {
-      const [first, second, entry] = [await rig.node(), await rig.node(), await rig.node()];
-      const route = (to: typeof first, epoch: number): void => {
-        entry.upstream = { type, epoch, address: local(type === 'tunnel' ? to.node_port : to.port) };
-      };
-      promote(first, await greeter('first'), 1, []);
-      promote(second, await greeter('second'), 2, []);
-      route(first, 1);
-      const client = rig.client(entry);
-      const all = readAll(client);
-      await once(client, 'data');
-      route(second, 2);
-      expect(await all).to.deep.equal({ text: 'first', ending: 'ECONNRESET' });
-      expect(await firstText(rig.client(entry))).to.equal('second');
-      expect(entry.codes.includes('keep-proxy-plaintext')).to.equal(type === 'there');
-    });
-  }
+  it('resets the clients of an earlier primary that is unresponsive', async () => {
+    const [first, second, entry] = [await rig.node(), await rig.node(), await rig.node()];
+    const route = (to: typeof first, epoch: number): void => {
+      entry.upstream = { type: 'tunnel', epoch, address: local(to.node_port) };
+    };
+    promote(first, await greeter('first'), 1, []);
+    promote(second, await greeter('second'), 2, []);
+    route(first, 1);
+    const client = rig.client(entry);
+    const all = readAll(client);
+    await once(client, 'data');
+    route(second, 2);
+    expect(await all).to.deep.equal({ text: 'first', ending: 'ECONNRESET' });
+    expect(await firstText(rig.client(entry))).to.equal('second');
+  });
 
   it('reports a primary that accepts no tunnel, and recovers when it does', async () => {
     const [primary, entry, [port = 0]] = [await rig.node(), await rig.node(), await freePorts(1)];
@@ -243,16 +240,6 @@ describe('the proxy in TCP mode', () => {
       tunnel.write(Buffer.from(frame.replaceAll(' ', ''), 'hex'));
       expect((await readAll(tunnel)).text).not.to.contain('hello');
     }
-  });
-
-  it('warns once about ports without a mode that are not on loopback', async () => {
-    // This spelling binds loopback, but counts as a public address.
-    const listen = (await freePorts(2)).map((port) => ({ address: '::ffff:127.0.0.1', port: String(port) }));
-    const { codes, proxy } = await rig.node({ listen, modes: [undefined, undefined] });
-    expect(codes).to.deep.equal(['keep-proxy-address']);
-    proxy.close();
-    expect((await rig.node({ listen, modes: ['tcp', 'http'], retry: 'reads' })).codes).to.deep.equal([]);
-    expect((await rig.node()).codes).to.deep.equal([]);
   });
 
   it('resets a client for which no primary appears in time', async () => {
@@ -294,7 +281,7 @@ describe('the proxy in TCP mode', () => {
   });
 
   describe('with its sockets observed', () => {
-    const sockets: (Socket & { readonly server?: Server })[] = [];
+    const sockets: Socket[] = [];
     const note = (message: unknown): void => void sockets.push((message as { socket: Socket }).socket);
     const CHANNELS = ['net.server.socket', 'net.client.socket'];
     before(() => CHANNELS.forEach((channel) => subscribe(channel, note)));

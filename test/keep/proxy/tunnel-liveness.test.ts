@@ -10,13 +10,10 @@ import {
 } from '../../../src/keep/proxy/tunnel.js';
 
 const CLIENT = { address: '127.0.0.1', port: 1, local_address: '127.0.0.1', local_port: 2 };
-const PING = 11;
-const PONG = 12;
 
 /** Both sides of a tunnel over a link in memory. Side 0 is the forwarding node. */
 class Link {
   isLost: (from: number, chunk: Buffer) => boolean = () => false;
-  numbers_pongs = true;
   writes = 0;
   readonly #sockets: Socket[] = [0, 1].map((side) => this.#socket(side));
   readonly #streams: TunnelStream[] = [];
@@ -48,7 +45,6 @@ class Link {
     const write = (chunk: Buffer, _: unknown, done: () => void): void => {
       this.writes++;
       const copy = Buffer.from(chunk);
-      if (chunk[0] === PONG && !this.numbers_pongs) copy.fill(0, 1);
       if (!this.isLost(side, chunk)) this.#sockets[1 - side]!.push(copy);
       done();
     };
@@ -80,14 +76,6 @@ describe('proxy: liveness of a tunnel', () => {
       link.isLost = () => false;
       await link.check(2);
     }
-    expect(link.broken).to.eql([false, false]);
-  });
-
-  it('keeps an idle stream if the other node ignores Ping, as 0.5.0 does', async () => {
-    link = new Link();
-    link.isLost = (_, chunk) => chunk[0] === PING;
-    await link.openStream();
-    await link.check(2 * MAX_SILENT_CHECKS);
     expect(link.broken).to.eql([false, false]);
   });
 
@@ -131,16 +119,6 @@ describe('proxy: liveness of a tunnel', () => {
     link.isLost = (side) => side === 1;
     await link.check(1);
     expect(link.client.delay_ms).to.be.above(0);
-  });
-
-  it('reports no delay if the primary omits Pongs while it has other output, as 0.8.0 does', async () => {
-    link = new Link();
-    link.numbers_pongs = false;
-    await link.openStream();
-    await link.check(1);
-    link.isLost = (side, chunk) => side === 1 && chunk[0] === PONG;
-    await link.check(2);
-    expect([link.client.delay_ms, link.client.is_open]).to.eql([0, true]);
   });
 
   it('sends nothing and stays open without streams', async () => {

@@ -1,5 +1,6 @@
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { once } from 'node:events';
+import { freePorts } from '../../support/cluster-ports.js';
 import type { TestCredentials } from '../../support/credentials.js';
 
 /** The timeout of one step. It is generous for busy machines, because only a failing test waits this long. */
@@ -170,7 +171,9 @@ export class FakeNode {
   /** With a cluster key, the node accepts only TLS. */
   static async start(lock?: TestCredentials, host = '127.0.0.1'): Promise<FakeNode> {
     const server = createServer({ allowHalfOpen: false });
-    server.listen(0, host);
+    // Clients keep reconnecting to a stopped node, so the kernel must not assign its port to another test.
+    const [port] = await freePorts(1);
+    server.listen(port, host);
     await once(server, 'listening');
     return new FakeNode(server, lock);
   }

@@ -34,7 +34,7 @@ type Name = keyof typeof COMMANDS;
 export function describeInlineApps(
   title: string,
   sources: Partial<Record<Name, string>>,
-  body: (start: (port: number) => RunningProgram, name: Name) => void,
+  body: (start: (port: number, variables?: NodeJS.ProcessEnv) => RunningProgram, name: Name) => void,
 ): void {
   describe(title, function () {
     this.timeout(BUILD_TIMEOUT_MS);
@@ -45,10 +45,10 @@ export function describeInlineApps(
     for (const [name, source] of Object.entries(sources) as [Name, string][]) {
       const language = LANGUAGES.find((one) => one.name.toLowerCase() === name)!;
       let built: [string, ...string[]] | undefined;
-      const start = (port: number): RunningProgram => {
+      const start = (port: number, variables = {}): RunningProgram => {
         const command = built ?? COMMANDS[name](source, directory());
         built = command;
-        const env = { PAXOS_ADDR: '127.0.0.1', PAXOS_PORT: String(port) };
+        const env = { ...variables, PAXOS_ADDR: '127.0.0.1', PAXOS_PORT: String(port) };
         return (program = new RunningProgram({ ...language, command: () => command }, 'kvapp', [], env));
       };
       describeLanguage(language, () => body(start, name));

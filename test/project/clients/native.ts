@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { createHash } from 'node:crypto';
+import { createHash, hash } from 'node:crypto';
 import {
   copyFileSync,
   existsSync,
@@ -22,7 +22,7 @@ const CACHE = `${PROJECT}node_modules/.cache/clients`;
 
 /**
  * Cargo's build directory for dependencies, which take half a minute to compile. All checkouts on the machine
- * share it. Cargo before 1.91 ignores this setting and builds in the checkout.
+ * share it.
  */
 const PACKAGES = `${process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache')}/paxosd-cargo`;
 
@@ -86,14 +86,14 @@ export function runTool({ directory, tool, env }: Build, args: readonly string[]
 /** Returns a cache key derived from the sources. */
 function nameOf({ directory }: Build): string {
   const root = `${PROJECT}clients/${directory}`;
-  const hash = createHash('sha256');
+  const digest = createHash('sha256');
   const files = readdirSync(root, { recursive: true, encoding: 'utf8', withFileTypes: true })
     .filter((file) => file.isFile())
     .map((file) => join(file.parentPath, file.name))
     // Skip the output of manual builds.
     .filter((file) => !file.startsWith(`${root}/target/`));
-  for (const file of files.sort()) hash.update(`${file}\0`).update(readFileSync(file)).update('\0');
-  return `${directory}-${hash.digest('hex').slice(0, 16)}`;
+  for (const file of files.sort()) digest.update(`${file}\0`).update(readFileSync(file)).update('\0');
+  return `${directory}-${digest.digest('hex').slice(0, 16)}`;
 }
 
 /** Removes the builds of earlier sources. */
@@ -130,19 +130,24 @@ function build(config: Build): string {
 export function buildExample(config: Build, source: string, into: string): string {
   const program = join(into, 'example');
   if (config === GO) {
-    const replaced = `module example\n\ngo 1.19\n\nrequire paxosd v0.1.0\n\nreplace paxosd => ${PROJECT}clients/go\n`;
+    const replaced = `module example\n\ngo 1.27\n\nrequire paxosd v0.1.0\n\nreplace paxosd => ${PROJECT}clients/go\n`;
     writeFileSync(join(into, 'go.mod'), replaced);
     writeFileSync(join(into, 'main.go'), source);
     runTool(config, ['build', '-o', program, '.'], into);
   } else {
-    runTool(config, config.args);
+    // Crates of the same name would overwrite each other in the shared build directory. A port is not part of it.
+    const name = `example-${hash('sha256', source.replaceAll(/\d/g, '')).slice(0, 16)}`;
+    const manifest = [
+      `[package]\nname = "${name}"\nedition = "2024"`,
+      '[[bin]]\nname = "example"\npath = "main.rs"',
+      `[dependencies]\npaxosd = { path = "${PROJECT}clients/rust" }`,
+    ];
+    writeFileSync(join(into, 'Cargo.toml'), manifest.join('\n'));
     writeFileSync(join(into, 'main.rs'), source);
-    const search_paths = [config.output, `${PACKAGES}/debug`].flatMap((place) => [
-      '-L',
-      `dependency=${place}/deps`,
-    ]);
-    const library = ['--extern', `paxosd=${config.output}/libpaxosd.rlib`, ...search_paths];
-    runTool({ ...config, tool: 'rustc' }, ['--edition', '2024', 'main.rs', '-o', program, ...library], into);
+    // With the same versions, the compiled dependencies are reused.
+    copyFileSync(`${PROJECT}clients/rust/Cargo.lock`, join(into, 'Cargo.lock'));
+    runTool(config, ['build', '--quiet', '--target-dir', 'target'], into);
+    copyFileSync(join(into, 'target/debug/example'), program);
   }
   return program;
 }

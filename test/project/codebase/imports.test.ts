@@ -71,7 +71,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'tools/replay': ['core', 'common', 'recording', 'driver'],
   'tools/mutants': [],
   'tools/lab': ['core', 'recording', 'pages', 'tools/replay', 'tools/mutants'],
-  'tools/conform': ['core', 'wire'],
+  'tools/conform': ['core', 'wire', 'snapshots'],
   'tools/load': ['core', 'keys', 'net'],
   top: ['core', 'common', 'wire', 'journal', 'net', 'options', 'cluster', 'app', 'server'],
 };
@@ -88,7 +88,6 @@ const SUBDIRECTORIES: Readonly<Record<string, readonly string[]>> = {
     'legacy',
     'capture',
     'checkout',
-    'databases',
     'replica',
     'proxy',
     'program/process',
@@ -96,13 +95,12 @@ const SUBDIRECTORIES: Readonly<Record<string, readonly string[]>> = {
     'program/locks',
     'program/paths',
     'program/files',
-    'databases/node',
     'primary',
     'exec',
   ],
   'src/wire': ['codec', 'bytes', 'stream'],
   'src/cluster': ['conditions', 'endpoint', 'program', 'members', 'program/node', 'tiebreaker', 'snapshots'],
-  'src/app': ['common', 'stream', 'time', 'runtime', 'upgrade', 'calls'],
+  'src/app': ['common', 'stream', 'time', 'runtime', 'upgrade', 'audit', 'calls'],
   'src/server': ['backup', 'monitoring', 'http', 'recorder'],
   'src/pages': ['common', 'live'],
   'tools/conform': ['common', 'harness', 'clients', 'apps', 'agents'],
@@ -241,7 +239,7 @@ describe('code base, imports (docs/design/architecture.md)', () => {
     const documented = {
       core: ['nothing'],
       'tools/mutants': ['nothing'],
-      'tools/conform': ['core types', 'wire'],
+      'tools/conform': ['core types', 'wire', 'snapshots'],
     };
     const all = { ...MAY_IMPORT, ...documented, cli: ['any module'] };
     expect({ top: MAY_IMPORT['top'], ...Object.fromEntries(modules) }).to.deep.equal(all);

@@ -25,6 +25,7 @@ function metricsWith(feature?: Feature): Metric[] {
       journal: {},
       refused: { malformed: 1 },
       app: { version: 'a', restarts: 0 },
+      audit: { equal: null },
       deciding: 'a',
       backup: feature === 'backup' ? { problems: [], requests: { put: 0 } } : undefined,
       calls: feature === 'calls' ? calls : undefined,

@@ -23,6 +23,6 @@ describe('HTTP options', () => {
     expect(await refusal({ http, http_names: ['kv.example:443'] })).to.include(
       '--http-name: "kv.example:443" is not a valid host name',
     );
-    expect(await refusal({ http, lookup })).to.include('--http: cannot resolve db-1.example');
+    expect(await refusal({ http, lookup, insecure: true })).to.include('--http: cannot resolve db-1.example');
   });
 });

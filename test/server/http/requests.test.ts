@@ -1,5 +1,8 @@
+import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { request as requestPlain, type IncomingHttpHeaders } from 'node:http';
+import { connect } from 'node:net';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import { expect } from 'chai';
 import {
@@ -10,6 +13,7 @@ import {
 } from '../../../clients/typescript/index.js';
 import { Bodies, MAX_BODY_BYTES } from '../../../src/server/http/requests/body.js';
 import { afterTimeout } from '../../../src/common/platform.js';
+import { MAX_PIPELINED } from '../../../src/server/http/pipelining.js';
 import { OpenStreams } from '../../../src/server/http/requests/open-streams.js';
 import { RequestHandler } from '../../../src/server/http/requests/handler.js';
 import type { Key, RequestForwarder } from '../../../src/server/http/requests/request-forwarder.js';
@@ -150,13 +154,14 @@ describe('server: requests over HTTP', () => {
       ...viewRoutes(views),
       ...box.routes,
     };
+    const names = (): string[] => (setting.fails === true ? fail() : ['db-1.example']);
     const requests = new RequestHandler({
       forwarder: setting.closed === true ? undefined : forwarder,
       streams: new OpenStreams({ max_streams: 100, isConnected: () => true, after: afterTimeout }),
-      names: () => (setting.fails === true ? fail() : ['db-1.example']),
+      names,
       ...(setting.bodies && { bodies: setting.bodies }),
     });
-    server = await serveHttp({ address: LOOPBACK, port: String(port) }, routes, { guard, requests });
+    server = await serveHttp({ address: LOOPBACK, port: String(port) }, routes, { guard, requests, names });
   }
 
   /** Sends a request and validates the response against openapi.json. */
@@ -177,7 +182,10 @@ describe('server: requests over HTTP', () => {
       if (headers['content-length'] === undefined || body !== undefined) request.end(body);
       else request.flushHeaders();
     });
-    const template = path.replace(/^\/kv\/.+/, '/kv/{key}').replace(/^\/reads\/.+/, '/reads/{value}');
+    const template = path
+      .replace(/\?.*/, '')
+      .replace(/^\/kv\/.+/, '/kv/{key}')
+      .replace(/^\/reads\/.+/, '/reads/{value}');
     const known = describedAs(method.toLowerCase(), template, got.status);
     const label = `${method} ${path} ${got.status} ${got.body.slice(0, 200)}`;
     if (got.status !== 405 && got.status !== 404) {
@@ -238,7 +246,7 @@ describe('server: requests over HTTP', () => {
     reply = () => ({ ...initial(''), value: '{"ok":true,"value":"v"}' });
     submitted = [];
     expect((await send('PUT', '/kv/a%2Fb/%C3%BC', { body: 'v"' })).json).to.include({ value: 'v' });
-    expect((await send('GET', '/kv/a/b?x')).json).to.eql({ value: 'v', entry: 5 });
+    expect((await send('GET', '/kv/a/b')).json).to.eql({ value: 'v', entry: 5 });
     expect(submitted).to.eql([
       '{"op":"put","key":"a/b/ü","value":"v\\""}',
       { write: '{"op":"get","key":"a/b"}' },
@@ -246,6 +254,56 @@ describe('server: requests over HTTP', () => {
     reply = () => ({ ...initial(''), value: NO_KEY });
     const missing = await send('GET', '/kv/a');
     expect([missing.status, missing.json['code']]).to.eql([404, 'no-such-key']);
+  });
+
+  it('refuses a query or a precondition, instead of ignoring it', async () => {
+    const refusal = { code: 'unsupported', certainty: 'definite' };
+    for (const [method, path] of ALL) {
+      expect((await send(method, `${path}?cas=0`, bodyFor(method))).json).to.include(refusal);
+      const headers = { 'if-match': '"1"' };
+      expect((await send(method, path, { ...bodyFor(method), headers })).json).to.include(refusal);
+    }
+    const headers = { 'if-none-match': '*' };
+    for (const [method, path] of WRITES) {
+      expect((await send(method, path, { body: 'v', headers })).json).to.include(refusal);
+    }
+    expect(submitted).to.eql([]);
+    expect((await send('GET', '/reads/a', { headers })).status, "a cache's revalidation").to.equal(200);
+  });
+
+  const rawPost = (value: string): string =>
+    `POST /requests HTTP/1.1\r\nhost: localhost\r\ncontent-length: ${value.length}\r\n\r\n${value}`;
+
+  it('serves pipelined requests in their order', async () => {
+    const last = 'GET /reads/c HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n';
+    const socket = connect(port, LOOPBACK).resume();
+    socket.write(rawPost('a') + rawPost('b') + last);
+    await once(socket, 'close');
+    expect(submitted).to.eql(['a', 'b', { write: 'c' }]);
+  });
+
+  it('disconnects a client that pipelines too many requests', async () => {
+    const socket = connect(port, LOOPBACK).resume();
+    socket.on('error', () => undefined).write(rawPost('a').repeat(MAX_PIPELINED + 2));
+    await new Promise((resolve) => socket.once('close', resolve));
+    expect(submitted).to.eql([]);
+  });
+
+  it('drops a write whose client has gone while the node was paused', async () => {
+    // This process does not run until the client has exited.
+    const client = `require('node:net').connect(${port}, '${LOOPBACK}').end(process.argv[1], process.exit)`;
+    execFileSync(process.execPath, ['-e', client, rawPost('abandoned')]);
+    await send('POST', '/requests', { body: 'later' });
+    await send('POST', '/requests', { body: 'last' });
+    expect(submitted).to.eql(['later', 'last']);
+  });
+
+  it('serves the status only under a name of the node', async () => {
+    for (const path of ['/status', '/cluster', '/metrics']) {
+      expect((await send('GET', path, { headers: { host: 'page.example:8001' } })).status).to.equal(403);
+      expect((await send('GET', path, { headers: { host: 'db-1.example:8001' } })).status).to.equal(200);
+    }
+    expect((await send('GET', '/readyz', { headers: { host: 'page.example' } })).status).to.equal(200);
   });
 
   /** Reads an event stream until it contains `until`. */

@@ -95,7 +95,11 @@ describe('server: status over HTTP', () => {
     const [port = 0] = await freePorts(1);
     const secret = { methods: ['GET'], open_to: 'operate' as const, answer: () => json(200, { secret: 1 }) };
     const names = ['KV.example.com'];
-    server = await serveHttp({ address: LOOPBACK, port: String(port) }, { '/secret': secret }, { names });
+    server = await serveHttp(
+      { address: LOOPBACK, port: String(port) },
+      { '/secret': secret },
+      { names: () => names },
+    );
     const codeFor = (headers: Record<string, string>): Promise<number | undefined> =>
       new Promise((resolve, reject) => {
         const request = get({ host: LOOPBACK, port, path: '/secret', headers }, (answer) => {

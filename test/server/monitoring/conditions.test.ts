@@ -46,6 +46,7 @@ const CASES = {
   'with a lagging application': { inputs: { is_app_lagging: true } },
   crashing: { app: CRASHING },
   diverged: { differs_at: 7 },
+  'with an adopted state': { change: (state) => void (state.clients.answers.is_doubted = true) },
   'with a crashing replica': { app: CRASHING, consumer: REPLICA },
   'without a primary': { kept: { runs_on: null, problem: null } },
   'with a failed program': { kept: { runs_on: null, problem: 'port 8000 is taken' } },
@@ -63,7 +64,7 @@ function stateOf({ role = 'follower', change }: Case): AgentState {
 function appOf(release: Release, { app, differs_at, consumer = APPLICATION }: Case): ConditionInputs['app'] {
   const status = { state: 'connected', done: entry(0), saves: true, ...app } as AppStatus;
   const about = { version: undefined, standby: undefined, replay_to: entry(0), state_bytes: 0 };
-  const condition = release.progressCondition({ ...status, ...about, consumer });
+  const condition = release.progressCondition({ ...status, ...about, consumer, skippable: 'an alarm' });
   const differs = differs_at === undefined ? undefined : entry(differs_at);
   const summary = release.summaryOfProcess(status, { ...about, condition, differs_at: differs });
   return { summary, condition, consumer, is_everywhere: true };
@@ -151,6 +152,10 @@ describe('the conditions of a node', () => {
     expect(decided('with a lagging application')).to.include(lagging);
   });
 
+  it('name the doubt of a node that has adopted a state, and keep it ready', () => {
+    expect(decided('with an adopted state')).to.include({ serve: undefined, lead: 'app-diverged' });
+  });
+
   it('reveal the full disk of a witness, and of a node that receives a snapshot', () => {
     const changes: NonNullable<Case['change']>[] = [
       (state) => void Object.assign(state.config, { is_witness: true }),
@@ -200,28 +205,13 @@ describe('the conditions of a node', () => {
     for (const [name, given] of Object.entries<Case>(CASES)) {
       expect(decide(sender, receiver, given), name).to.deep.equal(decide(original, original, given));
     }
-    expect(decideLocally(sender, CASES.stopping).greeting.unfit).to.equal('it is stopping');
-    expect(decideLocally(sender, CASES['with a full disk']).greeting.unfit).to.equal(
-      'its data volume is full',
-    );
   });
 });
 
 describe('a condition that a peer reports', () => {
   const { readCondition } = original;
 
-  it('is recognized by its text if the peer runs a release without codes', () => {
-    const codeOf = (text: string): string | undefined => readCondition(text, undefined)?.code;
-    expect(codeOf('')).to.equal(undefined);
-    expect(codeOf('it is stopping')).to.equal('stopping');
-    expect(codeOf('its data volume is full')).to.equal('disk-full');
-    expect(codeOf('the program is not running: port 8000 is taken')).to.equal('program-stopped');
-    expect(codeOf('its application is not ready')).to.equal('unknown');
-    const { suggestion } = readCondition('Fix it, or type: paxosd skip 7', undefined) ?? {};
-    expect(suggestion).to.deep.equal({ text: 'Fix it', command: 'skip 7' });
-  });
-
-  it('is recognized only by its code if it has one', () => {
+  it('is recognized only by its code', () => {
     expect(readCondition('it is stopping', 'witness')?.code).to.equal('witness');
     expect(readCondition('it is stopping', 'added-in-a-later-release')?.code).to.equal('unknown');
   });

@@ -11,7 +11,15 @@ function problemsWith(differences: Partial<MemberList>, absent?: number): Return
   });
   const list = { self: 1, leader: 1, members, answering: 3, may_fail: 0, change: null, ...differences };
   const reportOf = (member: number): SelfReport =>
-    ({ member, flush_ms: 900, kept: null, disk: null, reason: null, alarms: undefined }) as never;
+    ({
+      member,
+      flush_ms: 900,
+      kept: null,
+      disk: null,
+      reason: null,
+      differs_at: null,
+      alarms: undefined,
+    }) as never;
   return problemsOf({
     list: list as MemberList,
     reports: new Map((differences.slow_members ?? []).filter((id) => id > 1).map((id) => [id, reportOf(id)])),

@@ -1,12 +1,7 @@
 import { expect } from 'chai';
 import type { SelfReport } from '../../../src/server/monitoring/self-report.js';
 import { readReport } from '../../../src/server/monitoring/self-report.js';
-import {
-  hasDefaultRetry,
-  retryNote,
-  settingProblems,
-  sharedSettings,
-} from '../../../src/server/monitoring/shared-settings.js';
+import { settingProblems, sharedSettings } from '../../../src/server/monitoring/shared-settings.js';
 import { config } from '../../support/make.js';
 
 const reportsOf = (...members: object[]): SelfReport[] =>
@@ -29,7 +24,7 @@ function withProgram(ports: number[], mode = 'tcp', patterns: string[] = [], ret
     retry,
   }));
   const settings = sharedSettings(config(0), {}, { fronts, patterns });
-  return { fronts, settings, has_default_retry: hasDefaultRetry({ fronts }) };
+  return { fronts, settings };
 }
 
 describe('monitoring: settings that must agree', () => {
@@ -59,21 +54,18 @@ describe('monitoring: settings that must agree', () => {
     const retrying = (retry?: string, mode = 'http'): object => withProgram([8], mode, [], retry);
     const earlier_release = { settings: { '--front-mode': 'http' } };
 
-    it('is compared by its effect, and not with a release that lacks it', () => {
+    it('is compared where it is given and has an effect, and not with a release that lacks it', () => {
       expect(problems(retrying('reads'), retrying(), retrying('idempotent'))).to.eql([
-        'The nodes differ in --front-retry: reads on node 1; idempotent on nodes 2 and 3.',
+        'The nodes differ in --front-retry: reads on node 1; idempotent on node 3.',
       ]);
-      expect(problems(retrying('reads', 'tcp'), retrying(undefined, 'tcp'))).to.eql([]);
+      expect(problems(retrying('reads', 'tcp'), retrying('idempotent', 'tcp'))).to.eql([]);
       expect(problems(retrying('reads'), earlier_release)).to.eql([]);
       expect(problems(retrying(), earlier_release)).to.eql([]);
     });
 
-    it('is recommended for the nodes in HTTP mode that accept it and lack it', () => {
-      const others = [retrying('reads'), retrying('idempotent'), retrying(undefined, 'tcp'), earlier_release];
-      expect(retryNote(reportsOf(...others))).to.equal(undefined);
-      expect(retryNote(reportsOf(retrying(), ...others, retrying()))).to.match(
-        /^--front-retry is not set on nodes 1 and 6, .* --front-retry reads/,
-      );
+    it('is no problem during an upgrade from 1.1.0, which reports its own default', () => {
+      const released = { settings: { '--front-mode': 'http', '--front-retry': 'idempotent' } };
+      expect(problems(retrying(), released)).to.eql([]);
     });
   });
 

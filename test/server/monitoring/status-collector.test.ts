@@ -27,7 +27,6 @@ function reportOf(member: number, changes: Partial<SelfReport> = {}): SelfReport
     disk: null,
     flush_ms: 1,
     differs_at: null,
-    is_open: false,
     kept: null,
     alarms: NO_ALARMS,
     calls: [],
@@ -224,7 +223,12 @@ describe('monitoring: StatusCollector', () => {
 
     const nowhere = (problem: string): Partial<SelfReport> => {
       const reason = `the program is not running: ${problem}`;
-      return { ready: false, reason, kept: { ...kept, runs_on: null, problem } };
+      return {
+        ready: false,
+        reason,
+        reason_code: 'program-failed',
+        kept: { ...kept, runs_on: null, problem },
+      };
     };
     const responses = {
       2: JSON.stringify(reportOf(2, nowhere('a'))),
@@ -313,23 +317,18 @@ describe('monitoring: StatusCollector', () => {
       'Version new on member 3 is on standby',
     ]);
     expect(troubles).to.eql([]);
-    const reason =
-      'new answers entry 7 otherwise. Start one member with the old program, or type: paxosd rewrite 7';
-    const hindered = collectorWith({ 2: JSON.stringify(reportOf(2, { ready: false, reason })) }, { members });
+    const { text: reason, suggestion } = suggesting(
+      'new answers entry 7 otherwise. Start one member with the old program',
+      'rewrite 7',
+    );
+    const report = reportOf(2, { ready: false, reason, reason_code: 'unknown', suggestion });
+    const hindered = collectorWith({ 2: JSON.stringify(report) }, { members });
     const [first] = (await hindered.collect()).troubles;
     expect(first?.text).to.match(
       /^Node 2 cannot serve requests: .* Start one member with the old program\.$/,
     );
     expect(first?.advice).to.match(/only for the last one, and can change results/);
     expect(first?.command).to.equal(`paxosd rewrite 7 --ask ${formatAddress(ADDRESSES[1]!)}`);
-  });
-
-  it('explains the command that skips an entry', async () => {
-    const reason = 'the application crashes at entry 7. Fix it or roll it back, or type: paxosd skip 7';
-    const crashing = collectorWith({ 2: JSON.stringify(reportOf(2, { ready: false, reason })) });
-    const [first] = (await crashing.collect()).troubles;
-    expect(first?.advice).to.match(/^As a last resort, the command below discards that request/);
-    expect(first?.command).to.equal(`paxosd skip 7 --ask ${formatAddress(ADDRESSES[1]!)}`);
   });
 
   it("advises a transfer of the leadership if the leader's application fails, and not for a follower's", async () => {
@@ -426,13 +425,13 @@ describe("monitoring: the primary's report on another node", () => {
   const codesWith = async (changes: Partial<KeptStatus>): Promise<unknown[]> =>
     (await viewWith(changes)).troubles.map(({ code }) => code);
 
-  it('is a problem with an outside database, or with any outside file while the directory is empty', async () => {
+  it('is a problem with any outside file, by its kind and by whether the directory is empty', async () => {
     const file = { unreplicated: { databases: [], files: ['/srv/data/a.txt'] } };
     const database = { unreplicated: { databases: ['/srv/data/a.db'], files: [] } };
     expect(await codesWith({})).to.eql([]);
     expect(await codesWith(file)).to.eql(['directory-empty']);
     expect(await codesWith(database)).to.eql(['directory-empty']);
-    expect(await codesWith({ ...file, bytes: 1 })).to.eql([]);
+    expect(await codesWith({ ...file, bytes: 1 })).to.eql(['files-unreplicated']);
     expect(await codesWith({ ...database, bytes: 1 })).to.eql(['database-unreplicated']);
     expect(await codesWith({ ...database, directory: undefined })).to.eql(['database-unreplicated']);
   });

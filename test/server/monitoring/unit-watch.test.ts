@@ -83,10 +83,15 @@ describe("a node's unit", () => {
     });
   });
 
+  it('offers a restart of an unreachable node, and never its replacement, as the command to copy', () => {
+    const command = (unit?: string): string | undefined => problemOf('member-absent', [{ unit }])?.command;
+    expect([command('paxosd@notes'), command()]).to.eql(['systemctl restart paxosd@notes', undefined]);
+  });
+
   it('selects the remedy for a lost machine', () => {
     const remedy = (unit: string | undefined, host?: () => string): string | undefined =>
-      problemOf('member-absent', [{ unit }], host)?.command;
-    expect(remedy('paxosd@notes')).to.equal('paxosd setup notes --replace db3');
+      problemOf('member-absent', [{ unit }], host)?.advice;
+    expect(remedy('paxosd@notes')).to.include('paxosd setup notes --replace db3');
     for (const unit of [undefined, 'paxosd', 'paxosd@a; b']) {
       expect(remedy(unit)).to.include('paxosd replace 3');
     }

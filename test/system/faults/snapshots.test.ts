@@ -3,7 +3,7 @@ import type { TestNode } from '../../support/cluster.js';
 import { useClusters } from '../../support/cluster-hooks.js';
 import { expectLinearizable } from './support/history.js';
 import { checkedTitle } from './support/porcupine.js';
-import { expectAlive, load } from './support/load.js';
+import { expectAlive, expectInLog, load, sameLog } from './support/load.js';
 import { deep, FAULTS_TIMEOUT_MS, itSlow } from '../../support/depth.js';
 
 /** The number of consecutive kills. */
@@ -46,6 +46,9 @@ describe(checkedTitle('faults: crashes with log compaction'), function () {
       await work.more(BETWEEN);
       await expectAlive(all);
       await work.stop();
+      const log = await sameLog(all);
+      expect(log.first, 'the first entry that no node has compacted').to.be.above(0);
+      expectInLog(log, work.acknowledged, work.refused);
       // Change the leader, so that the keys are read from the state of different nodes.
       for (const node of all.nodes) {
         if ((await all.leader()) === node) continue;

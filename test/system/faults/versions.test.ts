@@ -9,6 +9,7 @@ import { expectLinearizable } from './support/history.js';
 import { expectAlive, expectInLog, load, type Load } from './support/load.js';
 import { FAULTS_TIMEOUT_MS, itSlow } from '../../support/depth.js';
 import { checkedTitle } from './support/porcupine.js';
+import { succeed } from '../../support/restoring.js';
 
 /** Acknowledged requests between two faults. */
 const BETWEEN = 30;
@@ -69,6 +70,7 @@ async function takeover(all: Cluster, version: number, step: Step): Promise<Test
   };
   await restart(first, version);
   await first.until('a standby application', ({ app }) => app.state === 'connected');
+  await succeed(leader, 'accept-version', versionName(version, ruleOf(version)), '--ask', leader.name);
   // A stopping node saves too, and would wait for 30 s if that were blocked.
   await stop(second);
   // Block the leader's save, so that an earlier load is not mistaken for that of the cutover.

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -13,7 +13,7 @@ import { Finding, type Target } from './target.js';
 import { TARGETS } from './targets.js';
 import { SeededRandom } from '../../support/random.js';
 
-/** Takes a few seconds. `npm run fuzz` runs any number of cases. */
+/** Takes a few seconds. `npm run seeded -- fuzz` runs any number of cases. */
 const CASES = 6_000;
 
 /** Longer than the cases take on a busy machine. */
@@ -97,8 +97,8 @@ describe(`fuzz: mutated bytes (rows 65 to 73; SEED=${SEED})`, function () {
     expect(isFlat({ ...report, samples: leaking })).to.equal(false);
   });
 
-  it('every mutated message is either decoded correctly or rejected', () => {
-    fc.assert(
+  it('every mutated message is either decoded correctly or rejected', async () => {
+    await fc.assert(
       fc.property(anyMessage, anyMessage, fc.nat(), (one, other, seed) => {
         const [bytes, others] = [one, other].map((message) =>
           Buffer.from(encodeMessage(message, { address: '10.0.0.1', port: '7001' })),

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { JournalRecord } from '../../../src/core/types/record.js';
 import { JournalError } from '../../../src/journal/journal-error.js';
 import type { MemoryStorage } from '../../journal/memory-storage.js';
@@ -35,7 +35,7 @@ describe(`fuzz: damaged journals (SEED=${SEED})`, function () {
       maxLength: 5,
     });
     await fc.assert(
-      fc.asyncProperty(groups, fc.nat(), fc.integer({ min: 0, max: 3 }), async (written, seed, edits) => {
+      fc.property(groups, fc.nat(), fc.integer({ min: 0, max: 3 }), async (written, seed, edits) => {
         const storage = await diskWith(...written);
         const random = new SeededRandom(seed);
         for (let i = 0; i < edits; i++) {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { mkdir, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Client } from '../../../clients/typescript/index.js';
 import { PYTHON } from '../../project/clients/languages.js';
@@ -59,6 +59,96 @@ describe('integration: the applications of docs/guides/applications.md', functio
       expect(await deposit('ann 100')).to.equal('ann has 300');
     },
   );
+
+  withPython(
+    'an application with `first` and no snapshots does not resume from the database of another log',
+    async () => {
+      const program = `import os
+from paxosd_client import run_app
+def handle(value, request):
+    with open("next", "w") as file: file.write(str(request.entry + 1))
+    return value.upper()
+run_app(handle, first=int(open("next").read()) if os.path.exists("next") else 0)`;
+      const env = { PYTHONPATH: `${PROJECT}clients/python` };
+      const all = await cluster({ nodes: 1, starting: [], app: 'python3 -B app.py', env });
+      await writeFile(join(all.directory, 'app.py'), program);
+      await all.start();
+      expect((await all.client().request('a')).value).to.equal('A');
+      const [old, node] = [all.nodes[0]!, await all.another()];
+      const backup = join(all.directory, 'backup');
+      expect((await all.command('backup', backup, '--ask', old.name)).code).to.equal(0);
+      await old.kill();
+      const restored = await all.command(
+        'restore',
+        backup,
+        '--listen',
+        node.name,
+        '--data-dir',
+        node.directory,
+      );
+      expect(restored.code).to.equal(0);
+
+      await node.start();
+      await node.until('the refusal', ({ reason }) => /may belong to another log/.test(reason ?? ''));
+      expect(node.process.log('app-attached')).to.deep.equal([]);
+      for (const flags of [['--app-adopt'], []]) {
+        await node.process.end('SIGTERM');
+        await node.start(...flags);
+        await node.until('readiness', ({ ready }) => ready);
+      }
+    },
+  );
+
+  withPython('the test commands do not touch the database of a running node', async () => {
+    const env = { PYTHONPATH: `${PROJECT}clients/python` };
+    const app = 'python3 -B bank.py';
+    const all = await cluster({ nodes: 1, starting: [], app, env });
+    await writeFile(join(all.directory, 'bank.py'), programWith('bank.db'));
+    await all.start();
+    const deposit = async (): Promise<string> => (await all.client().request('ann 100')).value;
+    await deposit();
+    const backup = join(all.directory, 'backup');
+    expect((await all.command('backup', backup, '--ask', all.nodes[0]!.name)).code).to.equal(0);
+    const copy = `env -C ${all.directory} PYTHONPATH=${env.PYTHONPATH} ${app}`;
+    for (const words of [
+      ['conform', 'app', '--value', 'ann 1', '--', ...copy.split(' ')],
+      ['rehearse', backup, '--app', copy, '--against', copy],
+    ]) {
+      const { code, stdout, stderr } = await all.command(...words);
+      expect((stdout + stderr).replaceAll(/\s+/g, ' '), stderr).to.match(/bank\.db\S* is in use by a node/);
+      expect(code).to.equal(1);
+    }
+    expect(await deposit()).to.equal('ann has 200');
+  });
+
+  for (const [kind, start] of [
+    ['`first`', { entry: 1 }],
+    ['`first` and snapshots', { entry: 1, saves: true }],
+    ['a token', { resume: 'of-a-checkpoint', saves: true }],
+  ] as const) {
+    withPython(`the test commands send nothing to a used database with ${kind}`, async () => {
+      const all = await cluster({ nodes: 1 });
+      const program = `import os, socket
+node = socket.create_connection((os.environ["PAXOS_ADDR"], int(os.environ["PAXOS_PORT"])))
+node.sendall(b'${JSON.stringify({ type: 13, ...start })}' + bytes([10]))
+with open("received", "ab") as file: file.write(node.recv(1000))`;
+      await writeFile(join(all.directory, 'app.py'), program);
+      await writeFile(join(all.directory, 'received'), '');
+      for (const value of ['a', 'b']) await all.client().request(value);
+      const backup = join(all.directory, 'backup');
+      expect((await all.command('backup', backup, '--ask', all.nodes[0]!.name)).code).to.equal(0);
+      const app = `env -C ${all.directory} python3 -B app.py`;
+      for (const words of [
+        ['conform', 'app', '--', ...app.split(' ')],
+        ['rehearse', backup, '--app', app, '--against', app],
+      ]) {
+        const { code, stdout, stderr } = await all.command(...words);
+        expect(await readFile(join(all.directory, 'received'), 'utf8')).to.equal('');
+        expect((stdout + stderr).replaceAll(/\s+/g, ' ')).to.include('database is not empty');
+        expect(code).to.equal(1);
+      }
+    });
+  }
 
   withPython(
     'a standby of the bank example cannot overwrite the database of the active version',

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { succeed } from '../../support/restoring.js';
 import { chmod, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ExecutedError } from '../../../clients/typescript/index.js';
@@ -50,11 +51,11 @@ describe('integration: applications that fail', function () {
       // Check the log, because the node may be re-elected if the others are too busy.
       expect((await leader.process.logged('abdicated')).msg).to.contain('application');
       await writeFile(release, '');
-      // A retry also times out if the new leader's application starts slowly.
-      const response = await eventually('a retry that does not time out', async () => {
+      // A retry also times out or is redirected if the new leader's application starts slowly.
+      const response = await eventually('a retry that has a response', async () => {
         const { raw: again } = await cluster().session(id);
         const next = await again.request(1, `wait ${release}`).next();
-        return errorCode(next) === 'timeout' ? undefined : next;
+        return next.value === undefined ? undefined : next;
       });
       expect(response.value).to.match(/^waited/);
     });
@@ -178,10 +179,10 @@ describe('integration: applications that fail', function () {
       };
       await skip(entry - 1, /^paxosd: change-refused: the application crashes at entry \d+, not at/);
       const { follower: away } = await all.roles();
-      await away.process.end('SIGKILL');
-      await skip(entry, /member \d may have executed entry \d+: start it, or fix the application/);
+      await away.process.end('SIGTERM');
+      await skip(entry, /member \d may have executed entry \d+: start it/);
       await away.start();
-      await skip(entry, /^entry \d+ is skipped: its client receives an error, and later entries/);
+      await skip(entry, /^entry \d+ is skipped: the application never receives request 2 of session/);
 
       const { raw: again } = await all.session(id);
       again.request(2, deadly).request(3, 'behind it');
@@ -235,7 +236,7 @@ describe('integration: applications that fail', function () {
     });
 
     it('row 62: without --app, the first ClientApp connection is the application and the second only follows the log', async () => {
-      const all = await cluster({ nodes: 1 });
+      const all = await cluster({ nodes: 1, flags: ['--request-timeout-ms', '1500'] });
       const { raw, leader } = await all.session();
       const first = await all.connect(leader);
       first.send({ type: 11 }, { type: 13 });
@@ -260,7 +261,87 @@ describe('integration: applications that fail', function () {
       expect(errorCode(await raw.next())).to.equal('app-left');
       await leader.until('no application', ({ app }) => app.state === 'none');
       raw.request(3, 'no application');
-      expect((await raw.next()).value).to.equal('no application');
+      expect((await raw.next()).error).to.match(/^overloaded: the application is not connected/);
+
+      const responseAfterRestart = async (...flags: string[]): Promise<unknown> => {
+        await leader.kill();
+        await leader.start(...flags);
+        const response = await (await all.session()).raw.request(1, 'still none').next();
+        return errorCode(response) ?? response.value;
+      };
+      expect(await responseAfterRestart()).to.equal('overloaded');
+      expect(await responseAfterRestart('--echo')).to.equal('still none');
+    });
+
+    for (const [origin, has_app, expected] of [
+      ['restore', true, 'overloaded'],
+      ['recover', true, 'overloaded'],
+      ['upgrade', true, 'overloaded'],
+      ['recover', false, 'second'],
+      ['restart', false, 'second'],
+    ] as const) {
+      const outcome = has_app ? 'waits for its external application' : 'that never had an application echoes';
+      it(`after its ${origin}, a cluster ${outcome}`, async () => {
+        const all = await cluster({ nodes: 1, flags: ['--request-timeout-ms', '1000'] });
+        const { raw, leader } = await all.session();
+        await raw.request(1, 'first').next();
+        if (has_app) {
+          (await all.connect(leader)).send({ type: 13 });
+          await leader.until('the application', ({ app }) => app.state === 'connected');
+        }
+        const backup = join(all.directory, 'backup');
+        if (origin === 'restore') await succeed(leader, 'backup', backup, '--ask', leader.name);
+        await leader.process.end('SIGTERM');
+        // The file of release 1.1.0 says nothing about an application.
+        if (origin === 'upgrade') {
+          await writeFile(join(leader.directory, 'application.json'), '{"earlier":0}');
+        }
+        const node = origin === 'restore' || origin === 'recover' ? await all.another() : leader;
+        if (node !== leader) {
+          const source = origin === 'restore' ? backup : leader.directory;
+          await succeed(node, origin, source, '--listen', node.name, '--data-dir', node.directory);
+        }
+        const config = join(all.directory, 'node.yaml');
+        await writeFile(config, `data-dir: ${node.directory}\n`);
+        const advice = await succeed(node, 'config', 'check', config);
+        expect(advice.includes('echo: true')).to.equal(origin === 'restore' || origin === 'upgrade');
+        await node.start();
+        const response = await (await all.session()).raw.request(1, 'second').next();
+        expect(errorCode(response) ?? response.value).to.equal(expected);
+      });
+    }
+
+    for (const remedy of ['an empty database', '--app-adopt']) {
+      it(`after a recovery, an external application resumes only after ${remedy}`, async () => {
+        const all = await cluster({ nodes: 1 });
+        const { raw, leader } = await all.session();
+        await raw.request(1, 'first').next();
+        await leader.process.end('SIGTERM');
+        const node = await all.another();
+        await succeed(node, 'recover', leader.directory, '--listen', node.name, '--data-dir', node.directory);
+        const attach = async (entry: number): Promise<void> => {
+          (await all.connect(node)).send({ type: 13, entry });
+          await node.until('the application', ({ app }) => app.state === 'connected');
+        };
+        await node.start();
+        (await all.connect(node)).send({ type: 13, entry: 1 });
+        await node.until('the refusal', ({ reason }) => /may belong to another log/.test(reason ?? ''));
+        if (remedy !== '--app-adopt') await attach(0);
+        await node.process.end('SIGTERM');
+        await node.start(...(remedy === '--app-adopt' ? [remedy] : []));
+        await attach(1);
+      });
+    }
+
+    it('a leader without the external application passes the leadership to the node that has it', async () => {
+      const all = await cluster({ nodes: 3, flags: ['--request-timeout-ms', '1500'] });
+      const leader = await all.leader();
+      const other = all.nodes.find((node) => node !== leader)!;
+      (await all.connect(other)).send({ type: 11 }, { type: 13 });
+      await eventually('the transfer', async () => (await all.leader()) === other || undefined);
+      await other.kill();
+      const { raw } = await all.session();
+      expect(errorCode(await raw.request(1, 'no application').next())).to.equal('overloaded');
     });
 
     it('--app accepts a bundled name or a relative path, and passes the address in both flags and variables', async () => {

@@ -79,7 +79,7 @@ describe('integration: backups of a directory with large files', function () {
     before(async () => {
       const all = shared();
       [store, key] = [join(all.directory, 'store'), join(all.directory, 'key')];
-      fs.writeFileSync(key, 'a-made-up-key-for-the-backup-tests');
+      fs.writeFileSync(key, 'a-made-up-key-for-the-backup-tests', { mode: 0o600 });
       const [machine] = await FilesMachine.on(all);
       fs.mkdirSync(machine.path);
       await machine.start('--backup-to', store, '--backup-key', key, '--backup-sync');

@@ -36,7 +36,12 @@ describe('the limits of a continuous backup', function () {
   }
 
   itSlow('retains 1 GiB of log for a failing store, then compacts and reports the gap', async () => {
-    const { cluster, node, store, start, fail } = await backedUp(1, '--snapshot-log-bytes', `${32 * MIB}`);
+    const { cluster, node, store, start, fail } = await backedUp(
+      1,
+      '--backup-async',
+      '--snapshot-log-bytes',
+      `${32 * MIB}`,
+    );
     const { bavail, blocks, bsize } = await statfs(cluster.directory);
     expect((bavail - blocks / 10) * bsize, 'free bytes above a tenth of the disk').to.be.above(2048 * MIB);
     await start(node);
@@ -63,7 +68,7 @@ describe('the limits of a continuous backup', function () {
   });
 
   itSlow('replaces a hung uploader, and continues the timeline', async () => {
-    const { cluster, node, start } = await backedUp(1);
+    const { cluster, node, start } = await backedUp(1, '--backup-async');
     await start(node);
     const { timeline } = await caughtUp(node);
     const hung = uploaderOf(node);
@@ -76,8 +81,8 @@ describe('the limits of a continuous backup', function () {
     expect(await caughtUp(node)).to.deep.include({ timeline, problems: [] });
   });
 
-  itSlow('holds watch updates with --backup-sync, and resumes when the store does', async () => {
-    const { cluster, node, start, fail } = await backedUp(1, '--backup-sync');
+  itSlow('holds the watch updates of a sole voter, and resumes when the store does', async () => {
+    const { cluster, node, start, fail } = await backedUp(1);
     await start(node);
     const client = cluster.client();
     await client.request(put('key', 'old'));
@@ -87,7 +92,10 @@ describe('the limits of a continuous backup', function () {
     const seen: string[] = [];
     const update = updates.next().then(({ value }) => seen.push(JSON.stringify(value)));
     const write = client.request(put('key', 'new'));
-    await node.until('a blocked write', ({ reason }) => reason?.includes('--backup-sync') === true);
+    await node.until(
+      'a blocked write',
+      ({ reason }) => reason?.includes('the backup has not received') === true,
+    );
     expect(seen).to.deep.equal([]);
     await repair();
     await Promise.all([write, update]);
@@ -98,10 +106,10 @@ describe('the limits of a continuous backup', function () {
   itSlow('reports a member with other flags, and a store that was emptied during a restart', async () => {
     const { cluster, node, store, start } = await backedUp(2, '--leader-timeout-ms', '2000');
     const other = cluster.nodes[1]!;
-    await Promise.all([start(node, '--backup-sync'), start(other)]);
+    await Promise.all([start(node), start(other, '--backup-async')]);
     for (const one of cluster.nodes) {
       const { problems } = await backupOf(one, 'a problem', (backup) => backup.timeline !== null);
-      expect(problems.map(({ text }) => text).join()).to.include('--backup-sync');
+      expect(problems.map(({ text }) => text).join()).to.include('for the backup');
     }
     for (const one of cluster.nodes) await one.process.end('SIGTERM');
     await rm(store, { recursive: true });

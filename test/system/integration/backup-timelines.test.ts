@@ -13,8 +13,13 @@ import { itSlow } from '../../support/depth.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS, type Cluster, type TestNode } from '../../support/cluster.js';
 import { describeWithMinio, Minio, S3_ENV } from '../../support/minio.js';
-import { eventually, PAXOSD, runToEnd } from '../../support/process.js';
-import { describeWithReleases, initializeWithRelease, releasedScript } from '../../support/releases.js';
+import { eventually, runToEnd } from '../../support/process.js';
+import {
+  describeWithReleases,
+  initializeWithRelease,
+  releasedScript,
+  upgradeStopped,
+} from '../../support/releases.js';
 import { addVoter, expectKeys, put, rebuildAt, succeed } from '../../support/restoring.js';
 
 const storeOf = ({ directory }: Cluster): string => join(directory, 'store');
@@ -41,7 +46,7 @@ describe('continuous backup across restores and stops', function () {
     const first = all.nodes[0]!;
     // The node has used this directory before, so it does not create it.
     await writeBackupNote(first.directory, { url: storeOf(all) });
-    await first.start(...flagsOf(all));
+    await first.start(...flagsOf(all), '--backup-async');
     await put(all, [first], 'one');
     await backupOf(first, 'a problem', ({ problems }) =>
       problems.some(({ text }) => text.includes('is mounted')),
@@ -75,9 +80,22 @@ describe('continuous backup across restores and stops', function () {
     await expectKeys(all, [third], 'one', 'two');
   });
 
+  it('creates no cluster if the store is missing or empty', async () => {
+    const all = await clusters({ nodes: 0, app: 'kvapp' });
+    const node = await all.another();
+    const refusal = async (): Promise<string> =>
+      (await node.refusal(...flagsOf(all), '--restore-if-empty', '--listen', node.name)).text;
+    expect(await refusal()).to.include('there is no backup at');
+    expect(existsSync(storeOf(all))).to.equal(false);
+    await mkdir(storeOf(all));
+    expect(await refusal()).to.include('there is no backup at');
+    expect(existsSync(join(node.directory, 'identity.json'))).to.equal(false);
+  });
+
   itSlow('exits with 1 if the directory is missing at its stop, and does not create it again', async () => {
-    const all = await clusters({ nodes: 0, app: 'kvapp', flags: STABLE_PRIMARY_FLAGS });
-    const node = await startContainer(all);
+    const all = await clusters({ nodes: 1, app: 'kvapp', starting: [], flags: STABLE_PRIMARY_FLAGS });
+    const node = all.nodes[0]!;
+    await node.start(...flagsOf(all), '--backup-async');
     await caughtUp(node);
     await rename(storeOf(all), join(all.directory, 'unmounted'));
     await put(all, [node], 'one');
@@ -85,14 +103,14 @@ describe('continuous backup across restores and stops', function () {
     expect(existsSync(storeOf(all))).to.equal(false);
   });
 
-  itSlow('restores a restored cluster that has grown, but not while one of its members runs', async () => {
-    const all = await clusters({ nodes: 0, app: 'kvapp', flags: STABLE_PRIMARY_FLAGS });
-    const first = await startContainer(all);
+  it('restores a cluster that has grown only on command', async () => {
+    const all = await clusters({ nodes: 1, app: 'kvapp', starting: [], flags: STABLE_PRIMARY_FLAGS });
+    const first = all.nodes[0]!;
+    await first.start(...flagsOf(all), '--restore-if-empty');
     await put(all, [first], 'one');
     await stop(first);
     const second = await startContainer(all);
     const added = await addVoter(all, second);
-    await second.process.logged('backup-restore', ({ msg }) => msg.includes('remove --restore-if-empty'));
     await put(all, [second], 'two');
     await caughtUp(second);
     await second.kill();
@@ -100,7 +118,9 @@ describe('continuous backup across restores and stops', function () {
     const { text } = await second.refusal(...flagsOf(all), '--restore-if-empty', '--listen', second.name);
     expect(text).to.include(`still running at ${added.name}`);
     await added.kill();
-    await expectKeys(all, [await startContainer(all)], 'one', 'two');
+    const unreachable = await second.refusal(...flagsOf(all), '--restore-if-empty', '--listen', second.name);
+    expect(unreachable.text).to.include('has 2 members');
+    await expectKeys(all, [await rebuildAt(await all.another(), 'restore', storeOf(all))], 'one', 'two');
   });
 });
 
@@ -110,7 +130,7 @@ describe('continuous backup of a log that was compacted during an interruption',
 
   /** Compacts the log without the backup, and restarts with it. Returns the reported problems. */
   async function resumeAfterCompaction(all: Cluster, node: TestNode): Promise<string> {
-    await node.start('--snapshot-log-bytes', '16384');
+    await node.start('--backup-off', '--snapshot-log-bytes', '16384');
     await eventually('a compaction', async () => {
       await writeMany(all);
       return ((await node.status())?.snapshots?.log_from ?? 0) > 2 * WINDOW_ENTRIES || undefined;
@@ -131,7 +151,7 @@ describe('continuous backup of a log that was compacted during an interruption',
       const all = await clusters({ nodes: 1, app: 'kvapp', starting: [] });
       const [node, image] = [all.nodes[0]!, join(all.directory, 'image')];
       // With this interval, the writes are uploaded only when the node can no longer log a barrier.
-      await node.start('--backup-to', storeOf(all), '--backup-every', '1h');
+      await node.start('--backup-to', storeOf(all), '--backup-async', '--backup-every', '1h');
       await backupOf(node, 'a timeline', ({ timeline }) => timeline !== null);
       await eventually('the note', async () => (await readBackupNote(node.directory)).timeline);
       if (is_rolled_back) await runToEnd(['cp', '-a', node.directory, image]);
@@ -163,7 +183,15 @@ require('node:module').syncBuiltinESMExports();`;
     const all = await clusters({ nodes: 1, app: 'kvapp', starting: [] });
     const [node, preload] = [all.nodes[0]!, join(all.directory, 'preload.cjs')];
     await writeFile(preload, PRELOAD);
-    const flags = ['--backup-to', storeOf(all), '--backup-every', '1h', '--snapshot-log-bytes', '16384'];
+    const flags = [
+      '--backup-to',
+      storeOf(all),
+      '--backup-async',
+      '--backup-every',
+      '1h',
+      '--snapshot-log-bytes',
+      '16384',
+    ];
     node.launchUnder(['env', `NODE_OPTIONS=--require ${preload}`], ...flags);
     // The first maintenance run also uploads, and lacks the space to verify. The next one follows a minute later.
     const first = await backupOf(node, 'a failed verification', ({ problems }) => problems.length > 0);
@@ -183,7 +211,7 @@ describeWithMinio('continuous backup to a bucket that is emptied', function () {
     const url = minio.url('emptied');
     const all = await clusters({ nodes: 1, app: 'kvapp', starting: [], env: S3_ENV });
     const first = all.nodes[0]!;
-    await first.start('--backup-to', url);
+    await first.start('--backup-to', url, '--backup-unencrypted');
     await put(all, [first], 'one');
     await backupOf(first, 'a verification', ({ verified_at_ms }) => verified_at_ms !== null);
     const store = openStore(url, S3_ENV);
@@ -191,7 +219,14 @@ describeWithMinio('continuous backup to a bucket that is emptied', function () {
     await put(all, [first], 'two');
     expect(await stop(first)).to.equal(0);
     const second = await all.another();
-    await second.start('--backup-to', url, '--restore-if-empty', '--listen', second.name);
+    await second.start(
+      '--backup-to',
+      url,
+      '--backup-unencrypted',
+      '--restore-if-empty',
+      '--listen',
+      second.name,
+    );
     await expectKeys(all, [second], 'one', 'two');
   });
 });
@@ -201,55 +236,56 @@ for (const release of ['0.4.0', '0.5.0'] as const) {
     this.timeout(2 * TEST_TIMEOUT_MS);
     const clusters = useClusters();
 
-    itSlow(
-      'continues during a rolling upgrade and after a restore, and keeps its earlier times',
-      async () => {
-        const all = await clusters({ nodes: 0, app: 'kvapp', flags: STABLE_PRIMARY_FLAGS });
-        const old = await releasedScript(release);
-        const nodes = [await all.another(), await all.another(), await all.another()];
-        for (const node of nodes) node.script = old;
-        await initializeWithRelease(nodes, 128 * 1024);
-        await Promise.all(nodes.map((node) => node.start(...flagsOf(all))));
-        const keys = ['old'];
-        await put(all, nodes, 'old');
-        const { timeline } = await caughtUp(await all.leader(nodes));
-        const at = await separator();
-        const writeThrough = async (leader: TestNode): Promise<void> => {
-          await eventually('a leadership transfer', async () => {
-            if ((await all.leader(nodes)) === leader) return true;
-            await all.command('transfer-leader', leader.name, '--ask', leader.name);
-            return undefined;
-          });
-          keys.push(`key-${keys.length}`);
-          await put(all, nodes, keys.at(-1)!);
-          expect(await caughtUp(leader)).to.include({ timeline });
-        };
-        // Each release continues the segments of the other.
-        for (const node of nodes) {
-          await writeThrough(node);
-          await stop(node);
-          node.script = PAXOSD;
-          await node.start(...flagsOf(all));
-          await node.until('readiness', ({ ready }) => ready);
-          await writeThrough(node);
-        }
-        for (const node of nodes) await node.kill();
-        const check = [process.execPath, old, 'backup', '--check', storeOf(all)];
-        expect((await runToEnd(check)).code).to.equal(0);
+    itSlow('continues after an upgrade and after a restore, and keeps its earlier times', async () => {
+      const all = await clusters({ nodes: 0, app: 'kvapp', flags: STABLE_PRIMARY_FLAGS });
+      const old = await releasedScript(release);
+      const nodes = [await all.another(), await all.another(), await all.another()];
+      for (const node of nodes) node.script = old;
+      await initializeWithRelease(nodes, 128 * 1024);
+      await Promise.all(nodes.map((node) => node.start(...flagsOf(all))));
+      const keys = ['old'];
+      await put(all, nodes, 'old');
+      const { timeline } = await caughtUp(await all.leader(nodes));
+      const at = await separator();
+      const writeThrough = async (leader: TestNode): Promise<void> => {
+        await eventually('a leadership transfer', async () => {
+          if ((await all.leader(nodes)) === leader) return true;
+          await all.command('transfer-leader', leader.name, '--ask', leader.name);
+          return undefined;
+        });
+        keys.push(`key-${keys.length}`);
+        await put(all, nodes, keys.at(-1)!);
+        expect(await caughtUp(leader)).to.include({ timeline });
+      };
+      await upgradeStopped(nodes);
+      await Promise.all(nodes.map((node) => node.start(...flagsOf(all))));
+      for (const node of nodes) await writeThrough(node);
+      for (const node of nodes) await node.kill();
+      const check = [process.execPath, old, 'backup', '--check', storeOf(all)];
+      expect((await runToEnd(check)).code).to.equal(0);
 
-        const container = await startContainer(all);
-        await put(all, [container], 'restored');
-        expect(await caughtUp(container)).to.deep.include({ timeline, problems: [] });
-        await expectKeys(all, [container], ...keys);
-        const { stdout, stderr } = await runToEnd(check);
-        expect(stdout + stderr).to.include(release === '0.4.0' ? 'needs a newer release' : 'is restorable');
-        const past = await rebuildAt(await all.another(), 'restore', storeOf(all), '--at', at);
-        await expectKeys(all, [past], 'old');
-        const { value } = await all
-          .client({ servers: past.name })
-          .request(JSON.stringify({ op: 'get', key: 'key-1' }));
-        expect(value).to.not.include('key-1');
-      },
-    );
+      const container = await all.another();
+      await succeed(
+        container,
+        'restore',
+        storeOf(all),
+        '--listen',
+        container.name,
+        '--data-dir',
+        container.directory,
+      );
+      await container.start(...flagsOf(all));
+      await put(all, [container], 'restored');
+      expect(await caughtUp(container)).to.deep.include({ timeline, problems: [] });
+      await expectKeys(all, [container], ...keys);
+      const { stdout, stderr } = await runToEnd(check);
+      expect(stdout + stderr).to.include(release === '0.4.0' ? 'needs a newer release' : 'is restorable');
+      const past = await rebuildAt(await all.another(), 'restore', storeOf(all), '--at', at);
+      await expectKeys(all, [past], 'old');
+      const { value } = await all
+        .client({ servers: past.name })
+        .request(JSON.stringify({ op: 'get', key: 'key-1' }));
+      expect(value).to.not.include('key-1');
+    });
   });
 }

@@ -60,7 +60,7 @@ describe('integration: backups', function () {
   const cluster = useClusters();
 
   it('taken under load contain all earlier writes and sessions, and restore to a cluster that can grow', async () => {
-    const all = await cluster({ nodes: 3 });
+    const all = await cluster({ nodes: 3, flags: ['--echo'] });
     const { follower } = await all.roles();
     const client = all.client();
     const first = await client.request('before 0');
@@ -115,7 +115,7 @@ describe('integration: backups', function () {
   });
 
   describe('of a single node', () => {
-    const single = useSharedCluster(() => ({ nodes: 1 }));
+    const single = useSharedCluster(() => ({ nodes: 1, flags: ['--echo'] }));
     before(async () => {
       await single().client().request('before');
       await runCommand(single(), 'backup', join(single().directory, 'copy'), '--ask', single().servers);
@@ -185,7 +185,7 @@ describe('integration: backups', function () {
   itSlow(
     'restore to clusters that reject each other’s members even with identical ids and addresses',
     async () => {
-      const all = await cluster({ nodes: 1 });
+      const all = await cluster({ nodes: 1, flags: ['--echo'] });
       await all.client().request('before');
       const copy = join(all.directory, 'copy');
       await runCommand(all, 'backup', copy, '--ask', all.servers);

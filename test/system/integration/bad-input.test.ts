@@ -179,12 +179,17 @@ describe('integration: invalid input', function () {
     expect(await refusals(raw, ['['.repeat(100_000), deep])).to.eql(['malformed', 'malformed']);
   });
 
-  it('row 71: unusual characters are echoed unchanged, and invalid UTF-8 is rejected', async () => {
+  it('row 71: unusual characters are echoed unchanged, and lone surrogates and invalid UTF-8 are rejected', async () => {
     const { raw } = await cluster().session();
-    const values = ['', '\0', '\u2028\u2029', '😀 ß', '\ud800', '{"type":15}', '\u001b[2J', '__proto__'];
+    const values = ['', '\0', '\u2028\u2029', '😀 ß', '{"type":15}', '\u001b[2J', '__proto__'];
     for (const [i, value] of values.entries()) {
       raw.request(i + 1, value);
       expect((await raw.next()).value ?? '').to.equal(value);
+    }
+    // Short, long and large values take different paths through the decoder.
+    for (const [i, length] of [0, 1_000, 100_000].entries()) {
+      raw.request(100 + i, `${'x'.repeat(length)}\ud800`);
+      expect((await raw.next()).error).to.match(/^malformed: .*lone surrogate/);
     }
     raw.write(Buffer.from([0x7b, 0x22, 0xff, 0xfe, 0x22, 0x3a, 0x31, 0x7d, 0x0a]));
     expect(errorCode(await raw.next())).to.equal('malformed');

@@ -1,9 +1,9 @@
 """Counts requests, and saves one line for each through a buffered file: buffering_app.py MODE.
 
 closes     is correct
-flushes    flushes the file, and leaves it open
 stateless  closes an empty file
 buffers    writes its buffers at its exit, as C and Perl do
+hides      does the same in a session of its own, where the node does not see its files
 reuses     writes its buffer when the next file replaces the handle, and not at its exit
 discards   never writes its buffers
 invalid    responds with a number
@@ -31,8 +31,6 @@ def save(path):
         for _ in range(count):
             file.write(LINE)
         file.write(END)
-    if MODE == "flushes":
-        file.flush()
     if MODE in ("closes", "stateless"):
         file.close()
 
@@ -50,6 +48,12 @@ def send(**message):
     link.sendall(json.dumps(message).encode() + b"\n")
 
 
+if MODE == "hides":
+    if os.fork() != 0:
+        os.wait()
+        os._exit(0)
+    os.setsid()
+
 link = socket.create_connection((os.environ["PAXOS_ADDR"], int(os.environ["PAXOS_PORT"])))
 send(type=13, saves=True)
 for message in map(json.loads, link.makefile("rb")):
@@ -65,7 +69,7 @@ for message in map(json.loads, link.makefile("rb")):
         reply["value"] = count if MODE == "invalid" else str(count)
     if not message.get("request", {}).get("noset"):
         send(type=14, **reply)
-if MODE == "buffers":
+if MODE in ("buffers", "hides"):
     for file in files:
         file.flush()
 os._exit(0)

@@ -4,7 +4,6 @@ import { expect } from 'chai';
 import { Charges } from '../../support/charges.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../../support/cluster-hooks.js';
 import type { TestNode } from '../../support/cluster.js';
-import { describeWithReleases, releasedScript } from '../../support/releases.js';
 import { scrape } from '../monitoring/promtool.js';
 import { codeSpans, readText, section, tableRows } from '../../project/docs/markdown.js';
 import { itSlow } from '../../support/depth.js';
@@ -138,39 +137,6 @@ describe('integration: calls', function () {
     });
     await leader.process.logged('version', ({ msg }) => msg.includes('version 2'));
     await untilIs(client, '17', 'done charged 17');
-  });
-
-  describeWithReleases('with 0.3.0', () => {
-    itSlow('makes each call once while leadership moves between the releases', async () => {
-      const flags = [
-        '--app-on',
-        'all',
-        '--app-version',
-        '1',
-        '--call',
-        `pay=${charges.url}`,
-        '--call-once',
-        `ship=${charges.url}`,
-      ];
-      const all = await cluster({ nodes: 3, app: APP, flags, starting: [] });
-      for (const node of all.nodes.slice(1)) node.script = await releasedScript('0.3.0');
-      await all.start();
-      const client = all.client();
-      const orders: string[] = [];
-      for (const [turn, node] of [...all.nodes, ...all.nodes.slice(0, 1)].entries()) {
-        await eventually(`${node.name} to lead`, async () => {
-          const { code } = await all.command('transfer-leader', node.name, '--ask', node.name);
-          return code === 0 ? true : undefined;
-        });
-        for (const order of [`pay:${turn}`, `ship:${turn}`]) {
-          await client.request(order);
-          orders.push(order);
-          for (const one of orders) await untilIs(client, one, `done charged ${one}`);
-        }
-      }
-      expect([...charges.charged.values()]).to.eql(orders);
-      expect(all.output).to.not.include('app-diverged');
-    });
   });
 
   itSlow('repeats no call under a new key after a different replay, even without the digests', async () => {

@@ -40,9 +40,9 @@ describeWithMinio('continuous backup of running nodes', function () {
     const cluster = await clusters({ nodes: 1, starting: [], env: S3_ENV });
     const node = cluster.nodes[0]!;
     const key = ['--backup-key', join(cluster.directory, 'backup.key')];
-    await writeFile(key[1]!, 'a-made-up-key-of-sufficient-length');
+    await writeFile(key[1]!, 'a-made-up-key-of-sufficient-length', { mode: 0o600 });
     const notes = await installNotes(cluster, 'one');
-    const flags = [...notes.flags, '--backup-to', url, ...key, '--backup-every', '1h'];
+    const flags = [...notes.flags, '--backup-to', url, ...key, '--backup-async', '--backup-every', '1h'];
 
     proxy.fault = ({ method }) => (method === 'PUT' ? { status: 403, code: 'AccessDenied' } : undefined);
     expect((await node.refusal(...flags)).text).to.match(/--backup-to: cannot put .* AccessDenied/);
@@ -70,14 +70,14 @@ describeWithMinio('continuous backup of running nodes', function () {
       undefined,
     ] as const;
     proxy.fault = () => faults[count++];
-    const file = join(cluster.directory, 'past.db');
-    expect(await succeed('restore', url, ...key, '--at', at, '--database', file)).to.include(
+    const target = join(cluster.directory, 'past');
+    expect(await succeed('restore', url, ...key, '--at', at, '--directory', target)).to.include(
       at.slice(11, -1),
     );
-    expect(await notesIn(file)).to.deep.equal(['before']);
+    expect(await notesIn(join(target, 'data.db'))).to.deep.equal(['before']);
 
     for (const name of await readdir(cluster.directory)) {
-      if (name === '0' || name.startsWith('one.db')) {
+      if (name === '0' || name === 'one' || name === 'one.paxosd') {
         await rm(join(cluster.directory, name), { recursive: true });
       }
     }
@@ -90,7 +90,7 @@ describeWithMinio('continuous backup of running nodes', function () {
     const url = minio.url('directory');
     const cluster = await clusters({ nodes: 1, starting: [], env: S3_ENV });
     const node = cluster.nodes[0]!;
-    const notes = await installNotes(cluster, 'tree', 'directory');
+    const notes = await installNotes(cluster, 'tree');
     const upload = randomBytes(3 << 20);
     await writeFile(join(cluster.directory, 'tree/upload'), upload);
     const flags = [...notes.flags, '--snapshot-log-bytes', '20000'];
@@ -98,7 +98,7 @@ describeWithMinio('continuous backup of running nodes', function () {
     await eventually('a write', () => post(notes.url, 'one'));
     await node.until('a snapshot', ({ snapshots }) => snapshots?.kept[0] !== undefined);
     await node.process.end('SIGTERM');
-    await node.start(...flags, '--backup-to', url);
+    await node.start(...flags, '--backup-unencrypted', '--backup-to', url);
     await eventually('a write', () => post(notes.url, 'two'));
     const { problems } = await backupOf(
       node,
@@ -117,7 +117,15 @@ describeWithMinio('continuous backup of running nodes', function () {
       if (/^(0|tree|tree\.paxosd)$/.test(name)) await rm(join(cluster.directory, name), { recursive: true });
     }
     await mkdir(join(cluster.directory, 'tree'));
-    await node.start(...flags, '--backup-to', url, '--restore-if-empty', '--listen', node.name);
+    await node.start(
+      ...flags,
+      '--backup-unencrypted',
+      '--backup-to',
+      url,
+      '--restore-if-empty',
+      '--listen',
+      node.name,
+    );
     await eventually('a write', () => post(notes.url, 'three'));
     expect(await (await fetch(notes.url)).text()).to.match(/three.*two.*one/s);
     for (const directory of [target, join(cluster.directory, 'tree')]) {
@@ -136,6 +144,7 @@ describeWithMinio('continuous backup of running nodes', function () {
     const ping = `http://${LOOPBACK}:${(monitor.address() as AddressInfo).port}/`;
     await node.start(
       ...notes.flags,
+      '--backup-unencrypted',
       '--backup-to',
       url,
       '--backup-ping',
@@ -160,13 +169,13 @@ describeWithMinio('continuous backup of running nodes', function () {
     expect(await succeed('backup', '--check', url)).to.include('1 of 1 databases passed');
     const copy = join(cluster.directory, 'copy');
     await succeed('backup', copy, '--ask', node.name);
-    await succeed('restore', copy, '--database', `${copy}.db`);
-    expect(await notesIn(`${copy}.db`)).to.have.length(40);
+    await succeed('restore', copy, '--directory', `${copy}-files`);
+    expect(await notesIn(`${copy}-files/data.db`)).to.have.length(40);
 
     // An empty cluster must not take the place of the backup.
     const other = await cluster.another();
     await succeed('init', '--listen', other.name, '--data-dir', other.directory);
-    await other.start('--backup-to', url);
+    await other.start('--backup-unencrypted', '--backup-to', url);
     const refused = await backupOf(other, 'a problem', (one) => one.problems.length > 0);
     expect(refused.problems[0]?.text).to.include('contains the backup of another cluster');
   });
@@ -175,6 +184,7 @@ describeWithMinio('continuous backup of running nodes', function () {
     const proxy = await minio.proxy();
     const url = minio.url('outage', proxy);
     const flags = [
+      '--backup-unencrypted',
       '--backup-to',
       url,
       '--backup-every',
@@ -221,7 +231,12 @@ describeWithMinio('continuous backup of running nodes', function () {
     const proxy = await minio.proxy();
     const isSegment = ({ method, url }: ProxiedRequest): boolean => method === 'PUT' && url.includes('/log/');
     proxy.fault = (request) => (isSegment(request) ? 'hang' : undefined);
-    const flags = ['--backup-to', minio.url('unfinished', proxy), ...STABLE_PRIMARY_FLAGS];
+    const flags = [
+      '--backup-unencrypted',
+      '--backup-to',
+      minio.url('unfinished', proxy),
+      ...STABLE_PRIMARY_FLAGS,
+    ];
     const cluster = await clusters({ nodes: 3, flags, env: S3_ENV });
     await eventually('the first segment', () => proxy.requests.find(isSegment));
     await (await cluster.leader()).kill();
@@ -240,6 +255,7 @@ describeWithMinio('continuous backup of running nodes', function () {
       const proxy = await minio.proxy();
       const random = new SeededRandom(KILLS);
       const flags = [
+        '--backup-unencrypted',
         '--backup-to',
         minio.url('kills', proxy),
         '--backup-every',
@@ -282,16 +298,16 @@ describeWithMinio('continuous backup of running nodes', function () {
       expect(listing.match(/^Timeline/gm), listing).to.have.length(1);
       for (let i = 0; i <= Math.max(4, KILLS / 2); i++) {
         const at_ms = i === 0 ? last_ms + 1 : first_ms + random.below(last_ms - first_ms);
-        const file = join(cluster.directory, `restored-${i}.db`);
+        const target = join(cluster.directory, `restored-${i}`);
         await succeed(
           'restore',
           minio.url('kills'),
           '--at',
           new Date(at_ms).toISOString(),
-          '--database',
-          file,
+          '--directory',
+          target,
         );
-        const notes = await notesIn(file);
+        const notes = await notesIn(join(target, 'data.db'));
         const textsOf = (test: (one: (typeof writes)[number]) => boolean): string[] =>
           writes.filter(test).map(({ text }) => text);
         expect(notes).to.include.members(textsOf(({ acknowledged_ms }) => acknowledged_ms < at_ms));

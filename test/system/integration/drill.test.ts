@@ -16,7 +16,7 @@ import { needsPython } from '../../support/python.js';
 import { lacksPrograms, skipIf } from '../../support/skipping.js';
 
 class DrillMachine extends ProgramMachine {
-  readonly path = join(this.directory, 'data/');
+  override readonly path = join(this.directory, 'data/');
 
   get command(): string[] {
     return ['python3', `${PROJECT}test/system/integration/drill_server.py`, `${this.port}`, this.path];

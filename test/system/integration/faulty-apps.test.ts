@@ -75,12 +75,15 @@ describe('integration: mistakes of an application', function () {
       flags: ['--snapshot-log-bytes', String(SNAPSHOT_LOG_BYTES), ...flags],
     });
 
-  for (const [lacking, value, evidence] of [
-    ['its last buffer', SMALL_REQUEST, 'changed a snapshot file after'],
-    ['all its data', LARGE_REQUEST, 'still open and empty'],
+  for (const [mistake, mode, value, evidence] of [
+    ['lacks its last buffer', 'buffers', SMALL_REQUEST, 'still open'],
+    ['lacks all its data', 'buffers', LARGE_REQUEST, 'still open'],
+    ['is completed only when the next one reuses its handle', 'reuses', SMALL_REQUEST, 'still open'],
+    ['loses its buffer at the exit', 'discards', SMALL_REQUEST, 'still open'],
+    ['is closed and empty', 'stateless', SMALL_REQUEST, 'saved an empty snapshot'],
   ] as const) {
-    it(`retains the log if an unclosed snapshot lacks ${lacking}`, async () => {
-      const service = new Service(await start('buffers'));
+    it(`retains the log if a snapshot ${mistake}`, async () => {
+      const service = new Service(await start(mode));
       await service.writeUntilRejected(evidence, value);
       expect(await service.status())
         .to.include(evidence)
@@ -96,29 +99,10 @@ describe('integration: mistakes of an application', function () {
     });
   }
 
-  it('retains the log if a snapshot is completed only when the next one reuses its handle', async () => {
-    const service = new Service(await start('reuses'));
+  it('tests an application whose open files it cannot see', async () => {
+    const service = new Service(await start('hides'));
     await service.writeUntilRejected('changed a snapshot file after');
-    expect(service.logged('snapshot')).to.equal(0);
-    await service.restart();
-    await service.write();
-  });
-
-  it('retains the log if an application that leaves the file open cannot load it', async () => {
-    const service = new Service(await start('discards'));
-    await service.writeUntil('snapshot');
-    await service.node.kill();
-    await service.node.start();
-    await service.writeUntil('snapshot-failed');
-    expect(service.node.output).to.include('could not load an earlier snapshot');
-    expect((await service.node.status())?.snapshots?.log_from).to.equal(0);
-  });
-
-  it('compacts the log for an application that flushes the file and leaves it open', async () => {
-    const service = new Service(await start('flushes'));
-    await service.writeUntil('journal-compacted', 2);
-    expect(service.logged('snapshot-test')).to.equal(1);
-    expect(await service.status()).to.include('while the file was still open, so the snapshots');
+    expect([service.logged('snapshot-test'), service.logged('snapshot')]).to.deep.equal([1, 0]);
     await service.restart();
     await service.write();
   });
@@ -142,38 +126,30 @@ describe('integration: mistakes of an application', function () {
   }
 
   it('does not end the active version for a test after its files have been replaced', async () => {
-    const service = await startAndReplace('flushes');
+    const service = await startAndReplace('hides');
     await service.writeUntil('snapshot');
     await service.write();
-    expect(
-      ['snapshot-test', 'app-started', 'snapshot-doubtful'].map((code) => service.logged(code)),
-    ).to.deep.equal([0, 1, 1]);
+    expect(['snapshot-test', 'app-started'].map((code) => service.logged(code))).to.deep.equal([0, 1]);
   });
 
   it('tests the final snapshot of a node whose application files have been replaced', async () => {
-    const service = await startAndReplace('buffers');
+    const service = await startAndReplace('hides');
     for (let writes = 0; writes < 20; writes++) await service.write('x');
     await service.node.process.end('SIGTERM');
     expect(service.node.output).to.include('changed a snapshot file after');
     expect(service.logged('snapshot')).to.equal(0);
   });
 
-  it('compacts the log for a stateless application, and reports its empty snapshots', async () => {
-    const service = new Service(await start('stateless'));
-    await service.writeUntil('journal-compacted');
-    expect([service.logged('snapshot-test'), service.logged('snapshot-doubtful')]).to.deep.equal([0, 1]);
-    expect(await service.status()).to.include('saved an empty snapshot');
-  });
-
   it('neither restarts nor reports an application that closes the file', async () => {
     const service = new Service(await start('closes'));
     await service.writeUntil('journal-compacted');
-    expect([service.logged('app-started'), service.logged('snapshot-doubtful')]).to.deep.equal([1, 0]);
+    expect([service.logged('app-started'), service.logged('snapshot-failed')]).to.deep.equal([1, 0]);
     expect(await service.status()).to.not.include('The application on node');
   });
 
   it('names an invalid response to the client and in the status', async () => {
     const all = await start('invalid', '--request-timeout-ms', '1000');
+    await all.nodes[0]!.process.logged('app-attached');
     const { raw, id } = await all.session();
     raw.send({ type: 7, request: { id, no: 1, value: 'x' } });
     const named = /sent an invalid response to entry \d+ \(value must be a string, got 1\)/;

@@ -1,12 +1,11 @@
 import { expect } from 'chai';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { EVERY, itSlow } from '../../support/depth.js';
+import { EVERY } from '../../support/depth.js';
 import { useClusters } from '../../support/cluster-hooks.js';
 import { FilesMachine, progress, underLoad, type Listing } from '../../support/files-service.js';
-import { eventually, PAXOSD } from '../../support/process.js';
+import { eventually } from '../../support/process.js';
 import { needsPython } from '../../support/python.js';
-import { describeWithReleases, releasedScript } from '../../support/releases.js';
 import { addMember, succeed } from '../../support/restoring.js';
 import { STABLE_PRIMARY_FLAGS } from '../../support/cluster.js';
 import { byRole, startAll } from '../../support/program-machine.js';
@@ -167,10 +166,10 @@ describe('integration: --keep DIR', function () {
     ).to.equal(true);
   });
 
-  it('never promotes a damaged replica of --keep FILE', async () => {
+  it('never promotes a damaged replica of a database', async () => {
     const all = await cluster({ nodes: 3, starting: [] });
     const machines = await FilesMachine.on(all);
-    await Promise.all(machines.map((one) => one.node.start(...one.flags(join(one.path, 'data.db')))));
+    await Promise.all(machines.map((one) => one.start()));
     const acknowledged = {};
     await eventually('an upload', () =>
       machines[0].upload(acknowledged).then(
@@ -191,61 +190,5 @@ describe('integration: --keep DIR', function () {
     }
     await primary.node.kill();
     expect((await replicas[0].list()).uploads).to.include.keys(name);
-  });
-
-  itSlow('admits clients immediately after a migration that keeps the primary', async () => {
-    // No test waits as long as this stop timeout.
-    const all = await cluster({ nodes: 1, starting: [], flags: ['--stop-timeout-ms', '600000'] });
-    const [machine] = await FilesMachine.on(all);
-    const database = join(machine.path, 'data.db');
-    await machine.node.start(...machine.flags(database));
-    const { secret } = await machine.list();
-    await machine.node.process.end('SIGTERM');
-    await machine.node.start(...machine.flags(database, machine.path));
-    await eventually('the directory', async () => (await machine.node.status())?.kept?.directory);
-    expect(await machine.list()).to.include({ secret });
-  });
-
-  describeWithReleases('from 0.3.0', () => {
-    itSlow('migrates a cluster of --keep FILE under load, and then excludes that release', async () => {
-      const all = await cluster({ nodes: 3, starting: [] });
-      const machines = await FilesMachine.on(all);
-      const script = await releasedScript('0.3.0');
-      const database = ({ path }: FilesMachine): string => join(path, 'data.db');
-      for (const machine of machines) {
-        mkdirSync(machine.path);
-        machine.node.script = script;
-      }
-      await Promise.all(machines.map((machine) => machine.node.start(...machine.flags(database(machine)))));
-      const [source, ...replicas] = await byRole(machines);
-      const [before, rows] = [{}, {}];
-      await source.upload(before);
-      await underLoad(machines, rows, async () => {
-        for (const machine of [...replicas, source]) {
-          await progress(rows);
-          await machine.node.process.end('SIGTERM');
-          machine.node.script = PAXOSD;
-          await machine.node.start(
-            ...machine.flags(database(machine), machine.path),
-            ...(machine === source ? ['--keep-adopt'] : []),
-          );
-          await succeed(machine.node, 'members', '--wait', machine.node.name);
-        }
-        await eventually('the directory', async () => (await source.node.status())?.kept?.directory);
-      });
-      const after = {};
-      await eventually('an upload', () =>
-        source.upload(after).then(
-          () => true,
-          () => undefined,
-        ),
-      );
-      await source.node.kill();
-      const { uploads } = await replicas[0].list();
-      expect(uploads).to.include({ ...before, ...after });
-      expect(uploads, 'every acknowledged row').to.include.keys(Object.keys(rows));
-      source.node.script = script;
-      expect((await source.node.refusal(...source.flags(database(source)))).text).to.include('format 6');
-    });
   });
 });

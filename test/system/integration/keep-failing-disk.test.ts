@@ -32,13 +32,10 @@ const FAULTS = {
 
 const faultFile = ({ node }: FilesMachine): string => `${node.directory}.fault`;
 
-async function start(machine: FilesMachine, keep: 'DIR' | 'FILE'): Promise<void> {
+async function start(machine: FilesMachine): Promise<void> {
   const preload = import.meta.resolve('../../support/disk-fault-preload.js');
   const prefix = ['env', `NODE_OPTIONS=--import=${preload}`, `DISK_FAULT_FILE=${faultFile(machine)}`];
-  const flags =
-    keep === 'DIR'
-      ? [...machine.flags(`${machine.path}/`), '--keep-ignore', '*.log']
-      : machine.flags(join(machine.path, 'data.db'));
+  const flags = [...machine.flags(), '--keep-ignore', '*.log'];
   await machine.node.launchUnder(prefix, ...flags).logged('started');
 }
 
@@ -76,26 +73,25 @@ describe('integration: a failing disk under a replicated program', function () {
   const cluster = useClusters();
 
   /** Starts three nodes. `broken` is the primary, which has no fault yet. */
-  async function serving(keep: 'DIR' | 'FILE') {
+  async function serving() {
     const all = await cluster({ nodes: 3, starting: [], flags: STABLE_PRIMARY_FLAGS });
     const machines = await FilesMachine.on(all);
     const acknowledged = {};
-    await Promise.all(machines.map((machine) => start(machine, keep)));
+    await Promise.all(machines.map((machine) => start(machine)));
     await upload(machines[0], acknowledged);
     await untilAllEligible(machines[0]);
     const [broken, ...healthy] = await byRole(machines);
     return { all, broken, healthy, acknowledged };
   }
 
-  for (const [declare, name, keep] of [
-    [it, 'cuts fail', 'DIR'],
-    [itSlow, 'store is unwritable', 'DIR'],
-    [itSlow, 'files are unreadable', 'DIR'],
-    [it, 'volume fails every call', 'DIR'],
-    [itSlow, 'volume fails every call', 'FILE'],
+  for (const [declare, name] of [
+    [it, 'cuts fail'],
+    [itSlow, 'store is unwritable'],
+    [itSlow, 'files are unreadable'],
+    [it, 'volume fails every call'],
   ] as const) {
-    declare(`avoids a primary whose ${name}, until the fault ends (--keep ${keep})`, async () => {
-      const { all, broken, healthy, acknowledged } = await serving(keep);
+    declare(`avoids a primary whose ${name}, until the fault ends`, async () => {
+      const { all, broken, healthy, acknowledged } = await serving();
       const [other] = healthy;
       const epoch = async (): Promise<number> => (await other.node.status())!.kept!.epoch;
       const first_epoch = await epoch();
@@ -116,13 +112,12 @@ describe('integration: a failing disk under a replicated program', function () {
       await switchOver(all, broken);
       await upload(broken, acknowledged);
       const { uploads } = await broken.list();
-      expect(uploads).to.include.keys(Object.keys(acknowledged));
-      if (keep === 'DIR') expect(uploads).to.include(acknowledged);
+      expect(uploads).to.include(acknowledged);
     });
   }
 
   itSlow('avoids a node whose fault recurs, although the program has served there in between', async () => {
-    const { all, broken, healthy, acknowledged } = await serving('DIR');
+    const { all, broken, healthy, acknowledged } = await serving();
     for (let losses = 0; losses < 2; losses++) {
       await switchOver(all, broken);
       writeFileSync(faultFile(broken), JSON.stringify(FAULTS['cuts fail']()));
@@ -139,7 +134,7 @@ describe('integration: a failing disk under a replicated program', function () {
   });
 
   it('does not promote a replica that cannot read its epoch', async () => {
-    const { broken: primary, healthy, acknowledged } = await serving('DIR');
+    const { broken: primary, healthy, acknowledged } = await serving();
     const [unreadable, other] = healthy;
     writeFileSync(faultFile(unreadable), JSON.stringify(FAULTS['epoch file is unreadable']()));
     await unreadable.node.until('the reason', ({ reason }) => reason?.includes('EIO') === true);
@@ -153,7 +148,7 @@ describe('integration: a failing disk under a replicated program', function () {
     itSlow(`resumes on a single node whose ${name} for a while`, async () => {
       const [machine] = await FilesMachine.on(await cluster({ nodes: 1, starting: [] }));
       const acknowledged = {};
-      await start(machine, 'DIR');
+      await start(machine);
       await upload(machine, acknowledged);
       writeFileSync(faultFile(machine), JSON.stringify(FAULTS[name](machine)));
       const uploading = upload(machine, acknowledged);

@@ -18,10 +18,10 @@ import { joinWords } from '../../../src/process/shell-words.js';
 import { useClusters } from '../../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS, type Cluster } from '../../support/cluster.js';
 import { FilesMachine, type Listing } from '../../support/files-service.js';
-import { eventually, isAlive, PAXOSD, paxosd, runToEnd } from '../../support/process.js';
-import { byRole, servingMachine, startAll, type Machines } from '../../support/program-machine.js';
+import { eventually, isAlive, paxosd, runToEnd } from '../../support/process.js';
+import { byRole, startAll, type Machines } from '../../support/program-machine.js';
 import { needsPython } from '../../support/python.js';
-import { describeWithReleases, releasedScript } from '../../support/releases.js';
+import { describeWithReleases, releasedScript, upgradeStopped } from '../../support/releases.js';
 import { itUnless, lacksRoot } from '../../support/skipping.js';
 import { useTempDirectory } from '../../support/temp-directory.js';
 import { caughtUp } from '../../backup/continuous/support.js';
@@ -259,20 +259,13 @@ describeWithReleases('integration: the owners of files after an upgrade from 0.6
     mkdirSync(store);
     const flags = ['--backup-to', store];
     const acknowledged = {};
-    const [first, second, third] = await started(all, acknowledged, ...flags);
-    for (const machine of [second, third]) {
-      machine.node.script = PAXOSD;
-      await restart(machine, ...flags);
-    }
-    await all.command('move-program', second.node.name);
-    await eventually(
-      'the switchover',
-      async () => (await servingMachine([first, second])) === second || undefined,
-    );
-    chownSync(join(second.path, 'secret'), 1_000, 1_001);
-    await second.upload(acknowledged);
-    first.node.script = PAXOSD;
-    await restart(first, ...flags);
+    const machines = await started(all, acknowledged, ...flags);
+    await upgradeStopped(all.nodes);
+    await Promise.all(machines.map((machine) => machine.start(...flags)));
+    const [primary, first, third] = await byRole(machines);
+    await primary.upload(acknowledged);
+    chownSync(join(primary.path, 'secret'), 1_000, 1_001);
+    await primary.upload(acknowledged);
 
     const ownerAt = (top: string): string => {
       const stats = statSync(join(top, 'secret'), { throwIfNoEntry: false });

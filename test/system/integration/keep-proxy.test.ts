@@ -7,21 +7,24 @@ import { basename, join } from 'node:path';
 import { finished } from 'node:stream/promises';
 import { errorCode } from '../../../src/common/errors.js';
 import { newKeyLine } from '../../../src/keys/cluster-key.js';
-import type { ClusterView } from '../../../src/server/monitoring/cluster-view.js';
 import { itSlow } from '../../support/depth.js';
 import { balancedRequest, requestAt } from '../../keep/proxy/balancer.js';
 import { useClusters } from '../../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS, type Cluster } from '../../support/cluster.js';
-import { testKey, testToken } from '../../support/keyed.js';
+import { testKey } from '../../support/keyed.js';
 import { eventually, Program, PROJECT } from '../../support/process.js';
 import { ProgramMachine, servingMachine, startAll, type Machines } from '../../support/program-machine.js';
 import { needsPython } from '../../support/python.js';
 
 class Machine extends ProgramMachine {
-  readonly path = join(this.directory, 'data.db');
-
   get command(): string[] {
-    return ['python3', '-S', join(PROJECT, 'test/keep/proxy/program.py'), this.path, `${this.port}`];
+    return [
+      'python3',
+      '-S',
+      join(PROJECT, 'test/keep/proxy/program.py'),
+      join(this.path, 'data.db'),
+      `${this.port}`,
+    ];
   }
 
   async isReady(): Promise<boolean> {
@@ -120,16 +123,11 @@ describe('integration: the proxy in HTTP mode', function () {
     get.unblock();
     post.unblock();
     expect((await get.result).status).to.equal(200);
-    expect(replica.logged('keep-proxy-retry')).to.include('--front-retry reads');
-    const view = await replica.node.request('/cluster', { token: testToken() });
-    const { kept, troubles } = JSON.parse(view.body) as ClusterView;
-    expect(kept?.default_retry).to.include('--front-retry is not set on node');
-    expect(JSON.stringify(troubles)).not.to.include('--front-retry');
   });
 
-  it("with --front-retry reads, undoes no other client's write after a crash of the program or the node", async () => {
+  it("undoes no other client's write after a crash of the program or the node", async () => {
     const all = await cluster({ nodes: 3, starting: [] });
-    const machines = await startMachines(all, '--front-retry', 'reads');
+    const machines = await startMachines(all);
     for (const victim of ['program', 'node']) {
       const [primary, replica, other] = await roles(machines);
       const request = async (method: string, name: string, body?: string): Promise<string> => {
@@ -242,16 +240,10 @@ describe('integration: the proxy in HTTP mode', function () {
     const [, target, replica] = await roles(await startMachines(all, '--pre-start', 'sleep 1'));
     replica.node.process.signal('SIGTERM');
     await replica.node.process.ended;
-    await replica.start(
-      '--front-mode',
-      'http',
-      '--keep',
-      join(replica.directory, 'surplus.db'),
-      '--keep-renamed',
-    );
+    await replica.start('--front-mode', 'http', '--environment-file', join(replica.directory, 'missing.env'));
     await replica.node.until(
-      'the mismatch',
-      ({ kept, reason }) => kept?.runs_on !== null && reason?.includes('--keep names 2') === true,
+      'the missing file',
+      ({ kept, reason }) => kept?.runs_on !== null && reason?.includes('missing.env') === true,
     );
     const moved = all.command('move-program', target.node.name);
     const { ready } = await replica.node.until('the switchover', ({ kept }) => kept?.runs_on === null);

@@ -1,13 +1,14 @@
 import { expect } from 'chai';
-import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { readIdentity } from '../../../src/journal/identity.js';
 import { useClusters } from '../../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS } from '../../support/cluster.js';
 import { FilesMachine } from '../../support/files-service.js';
 import { eventually, PAXOSD, PROJECT } from '../../support/process.js';
 import { byRole } from '../../support/program-machine.js';
 import { needsPython } from '../../support/python.js';
-import { describeWithReleases, releasedScript } from '../../support/releases.js';
+import { describeWithReleases, releasedScript, upgradeStopped } from '../../support/releases.js';
 
 function start(machine: FilesMachine, ...flags: readonly string[]): Promise<void> {
   const run = `python3 ${PROJECT}test/system/integration/overwriting_server.py ${machine.port} ${machine.path}`;
@@ -56,8 +57,9 @@ describeWithReleases('integration: the upgrade of --keep DIR from 0.4.0', functi
     return [primary, first, second];
   }
 
-  it('replicates a write that only the former primary has, if it starts first with --keep-adopt', async () => {
+  it('replicates a write that only the former primary has, if release 1.1.0 adopts it first', async () => {
     const [primary, ...replicas] = await stoppedAfterMissedWrite();
+    for (const { node } of [primary, ...replicas]) node.script = await releasedScript('1.1.0');
     await start(primary, '--keep-adopt');
     await Promise.all(replicas.map((machine) => start(machine)));
     expect(await request(replicas[0])).to.equal('new');
@@ -65,19 +67,20 @@ describeWithReleases('integration: the upgrade of --keep DIR from 0.4.0', functi
       'the confirmation',
       () => primary.logged('keep-sends').includes('now have every write') || undefined,
     );
-    await primary.node.kill();
+    await upgradeStopped([primary, ...replicas].map(({ node }) => node));
+    await Promise.all(replicas.map((machine) => start(machine)));
     expect(await request(replicas[0])).to.equal('new');
   });
 
-  it('sets the former primary’s files aside if they have changed since it stopped', async () => {
+  it('sets a write that only the former primary has aside, without that step', async () => {
     const [primary, ...replicas] = await stoppedAfterMissedWrite();
-    rmSync(join(primary.path, 'other'));
-    await start(primary, '--keep-adopt');
-    await Promise.all(replicas.map((machine) => start(machine)));
+    // The third member stays down, which must not keep the log at format 4.
+    await Promise.all([primary, replicas[0]].map((machine) => start(machine)));
     // The periodic comparison of 0.4.0 sometimes finds the write before the node stops.
     const holder = (await request(replicas[0])) === 'new' ? primary.path : `${primary.path}.paxosd/before-1`;
-    expect(primary.logged('keep-aside')).to.include('it has changed since the node stopped');
-    expect(readFileSync(join(primary.path, 'other'), 'utf8')).to.equal('replicated');
+    await eventually('the copy', () => existsSync(join(holder, 'log')) || undefined);
     expect(readFileSync(join(holder, 'log'), 'latin1')).to.match(/^new/);
+    expect(readFileSync(join(primary.path, 'other'), 'utf8')).to.equal('replicated');
+    expect(await readIdentity(primary.node.directory)).to.include({ format: 6 });
   });
 });

@@ -71,60 +71,48 @@ describe('integration: the volume and the readiness of a replicated program', fu
     cause: 'kernel log',
   };
 
-  for (const [declare, title, keep, role, { mount, damage, repair, cause }] of [
-    [itUnless, 'has no inodes', 'DIR', 'primary', NO_INODES],
-    [itSlowUnless, 'has no inodes', 'FILE', 'primary', NO_INODES],
-    [itUnless, 'is frozen', 'DIR', 'primary', FROZEN],
-    [itSlowUnless, 'is frozen', 'FILE', 'primary', FROZEN],
-    [itSlowUnless, 'is frozen', 'DIR', 'replica', FROZEN],
-    [itSlowUnless, 'is frozen', 'FILE', 'replica', FROZEN],
-    [itUnless, 'has failed', 'DIR', 'primary', FAILED],
-    [itSlowUnless, 'has failed', 'FILE', 'primary', FAILED],
+  for (const [declare, title, role, { mount, damage, repair, cause }] of [
+    [itUnless, 'has no inodes', 'primary', NO_INODES],
+    [itUnless, 'is frozen', 'primary', FROZEN],
+    [itSlowUnless, 'is frozen', 'replica', FROZEN],
+    [itUnless, 'has failed', 'primary', FAILED],
   ] as const) {
-    declare(no_volumes)(
-      `serves elsewhere if the volume of a ${role} ${title} (--keep ${keep}; needs root)`,
-      async () => {
-        const all = await cluster({ nodes: 3, starting: [], flags: STABLE_PRIMARY_FLAGS });
-        const machines = await FilesMachine.on(all);
-        const [broken, other] = machines;
-        const flagsOf = (one: FilesMachine): string[] =>
-          one.flags(join(one.path, keep === 'DIR' ? '/' : 'data.db'));
-        const [prefix, shell] = await mountVolume(all, dirname(broken.path), mount);
-        await Promise.all([
-          broken.node.launchUnder(prefix, ...flagsOf(broken)).logged('started'),
-          ...machines.slice(1).map((one) => one.node.start(...flagsOf(one))),
-        ]);
-        const acknowledged = {};
-        await upload(other, acknowledged);
-        const primary = role === 'primary' ? broken : other;
-        await eventually('the switchover', async () => {
-          const { code } = await all.command('move-program', primary.node.name, '--ask', other.node.name);
-          return code === 0 || undefined;
-        });
-        await all.command('transfer-leader', primary.node.name, '--ask', other.node.name);
-        await upload(other, acknowledged);
-        await broken.untilReady();
+    declare(no_volumes)(`serves elsewhere if the volume of a ${role} ${title} (needs root)`, async () => {
+      const all = await cluster({ nodes: 3, starting: [], flags: STABLE_PRIMARY_FLAGS });
+      const machines = await FilesMachine.on(all);
+      const [broken, other] = machines;
+      const [prefix, shell] = await mountVolume(all, dirname(broken.path), mount);
+      await Promise.all([
+        broken.node.launchUnder(prefix, ...broken.flags()).logged('started'),
+        ...machines.slice(1).map((one) => one.node.start(...one.flags())),
+      ]);
+      const acknowledged = {};
+      await upload(other, acknowledged);
+      const primary = role === 'primary' ? broken : other;
+      await eventually('the switchover', async () => {
+        const { code } = await all.command('move-program', primary.node.name, '--ask', other.node.name);
+        return code === 0 || undefined;
+      });
+      await all.command('transfer-leader', primary.node.name, '--ask', other.node.name);
+      await upload(other, acknowledged);
+      await broken.untilReady();
 
-        await shell(damage);
-        try {
-          // On a frozen primary, this request leaves the program in uninterruptible sleep.
-          await upload(other, acknowledged);
-          await byRole(machines.slice(1));
-          expect((await other.list()).uploads).to.include.keys(Object.keys(acknowledged));
-          // The primary of --keep FILE writes its marker synchronously, which can block the node.
-          if (keep === 'DIR' || role === 'replica' || cause !== FROZEN.cause) {
-            await untilUnready(broken, broken.path, cause);
-            expect(broken.logged('keep-volume')).to.include(broken.path).and.include(cause);
-            await upload(broken, acknowledged);
-            const refused = await all.command('move-program', broken.node.name, '--ask', other.node.name);
-            expect(refused.stderr).to.include(cause);
-          }
-        } finally {
-          if (repair !== undefined) await shell(repair);
-        }
-        if (repair !== undefined) await broken.untilReady();
-      },
-    );
+      await shell(damage);
+      try {
+        // On a frozen primary, this request leaves the program in uninterruptible sleep.
+        await upload(other, acknowledged);
+        await byRole(machines.slice(1));
+        expect((await other.list()).uploads).to.include.keys(Object.keys(acknowledged));
+        await untilUnready(broken, broken.path, cause);
+        expect(broken.logged('keep-volume')).to.include(broken.path).and.include(cause);
+        await upload(broken, acknowledged);
+        const refused = await all.command('move-program', broken.node.name, '--ask', other.node.name);
+        expect(refused.stderr).to.include(cause);
+      } finally {
+        if (repair !== undefined) await shell(repair);
+      }
+      if (repair !== undefined) await broken.untilReady();
+    });
   }
 
   itSlowUnless(NO_STRACE)('logs a full store with a remedy, and recovers (needs strace)', async () => {

@@ -21,10 +21,10 @@ const TEST_TIMEOUT_MS = 120_000;
 const LARGE_NOTE_BYTES = 7_000_000;
 
 /** Makes the program write a note on SIGTERM. */
-function writeOnSigterm({ path, script }: NotesMachine): void {
+function writeOnSigterm({ database, script }: NotesMachine): void {
   const handler = `import signal, sqlite3, sys
 def end(*_):
-    with sqlite3.connect('${path}') as db:
+    with sqlite3.connect('${database}') as db:
         db.execute("insert into notes (written, text) values ('', 'last words')")
     sys.exit()
 signal.signal(signal.SIGTERM, end)
@@ -100,7 +100,7 @@ const EVENTS = {
 const PLENTY_KIB = 128 * 1024;
 const LITTLE_KIB = 4 * 1024;
 
-describe('integration: --keep FILE', function () {
+describe('integration: a program with SQLite', function () {
   needsPython();
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
@@ -192,7 +192,7 @@ describe('integration: --keep FILE', function () {
       const code = `import sqlite3; db = sqlite3.connect('data.db'); db.execute('${table}'); db.execute("insert into notes (written, text) values ('', '${text}')"); db.commit()`;
       execFileSync('python3', ['-c', code], { cwd });
     };
-    insert(owner.directory, 'from before');
+    insert(owner.path, 'from before');
     await startAll(machines);
     expect(await machines[0].read()).to.deep.equal(['from before']);
     expect(await servingMachine(machines)).to.equal(owner);
@@ -200,12 +200,12 @@ describe('integration: --keep FILE', function () {
     const others = machines.filter((machine) => machine !== owner);
     for (const other of others) {
       await other.untilReady();
-      insert(other.directory, 'not kept');
+      insert(other.path, 'not kept');
     }
     await owner.node.process.end('SIGKILL');
     expect(await others[0]!.read()).to.deep.equal(['from before']);
     const next = await servingMachine(others);
-    expect(readdirSync(next.directory)).to.include('data.db.before-1');
+    expect(readdirSync(`${next.path}.paxosd/before-1`)).to.include('data.db');
 
     const backup = join(all.directory, 'backup');
     expect(await all.command('backup', backup, '--ask', next.node.name)).to.include({ code: 0 });
@@ -217,9 +217,10 @@ describe('integration: --keep FILE', function () {
     writeOnSigterm(next);
     await node.start(...next.flags());
     expect(await next.read()).to.deep.equal(['from before']);
-    expect(readdirSync(next.directory), 'the database that is newer than the backup').to.include(
-      'data.db.before-2',
-    );
+    expect(
+      readdirSync(`${next.path}.paxosd/before-2`),
+      'the database that is newer than the backup',
+    ).to.include('data.db');
     await node.process.end('SIGTERM');
     await node.start(...next.flags());
     expect(await next.read(), 'a write during the stop of a single node').to.deep.equal([

@@ -54,7 +54,7 @@ describe('integration: adding a cluster key', function () {
     const open = load(all, { client: () => all.client({ credentials: '' }), pace_ms: PACE_MS });
     await open.more(50);
     await roll(all, open, (node) => ['--key', copyOf(node), '--plain', 'all', '--anonymous', 'write']);
-    const { length: first } = await expectConsistent(all, open);
+    const earlier = await expectConsistent(all, open);
 
     const old = await clientFile(all, 'old', keys);
     process.env['PAXOSD_CLIENT'] = old;
@@ -81,7 +81,10 @@ describe('integration: adding a cluster key', function () {
     await reloaded(2, secured);
     const fresh = await clientFile(all, 'fresh', keys);
     await secured.stop();
-    expectInLog((await sameLog(all)).slice(first), secured.acknowledged, secured.refused);
+    const log = await sameLog(all);
+    // Both loads put the same values.
+    const later = log.filter(({ entry }) => entry >= earlier.first + earlier.length);
+    expectInLog(Object.assign(later, { first: log.first }), secured.acknowledged, secured.refused);
     process.env['PAXOSD_CLIENT'] = fresh;
     const renewed = load(all, { client: () => all.client({ credentials: fresh }), pace_ms: PACE_MS });
     await key(all, 'rotate', '--finish', keys);

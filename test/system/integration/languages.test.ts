@@ -99,8 +99,9 @@ describe(`integration: every language${note}`, function () {
     const flags = ['--key', key, '--plain', 'all', '--anonymous', 'write', '--app-on', 'all'];
     const start: Start = (node) => {
       // Each node runs the application in another language, and all must return identical responses.
+      // Without a common version name, two of them would be standbys that cannot take over.
       const language = installed.at(-1 - (all.nodes.indexOf(node) % installed.length))!;
-      return node.start(...flags, '--app', kvappOf(language));
+      return node.start(...flags, '--app', kvappOf(language), '--app-version', 'kvapp');
     };
     await Promise.all(all.nodes.map(start));
     return { all, credentials, start };

@@ -6,7 +6,7 @@ import { TEST_TIMEOUT_MS, useClusters } from '../../support/cluster-hooks.js';
 import type { TestNode } from '../../support/cluster.js';
 import { itWith } from '../../support/it-with.js';
 import { substitute } from '../../support/patterns.js';
-import { PROJECT } from '../../support/process.js';
+import { eventually, PROJECT } from '../../support/process.js';
 
 /** Completes the guide's handler to a program whose database is rebuilt from a snapshot and the log at each start. */
 function programWith(handler: string): string {
@@ -69,9 +69,15 @@ describe('integration: the upgrade without a cutover in docs/guides/app-deploy.m
     // Each node responds once as the leader, after it has rebuilt its state across the migration.
     for (const [i, node] of all.nodes.entries()) {
       await restart(node);
-      await all.command('transfer-leader', node.name, '--ask', node.name);
-      await node.until('its leadership', ({ role }) => role === 'leader');
+      // A transfer is cancelled if the machine is too busy to complete it within the leader timeout.
+      await eventually('its leadership', async () => {
+        await all.command('transfer-leader', node.name, '--ask', node.name);
+        return (await node.status())?.role === 'leader' || undefined;
+      });
       expect(await request('ann 10')).to.equal(`ann has ${60 + 10 * i} (deposits: ${2 + i})`);
     }
+    await all.settled();
+    const audit = await all.command('audit', '--ask', all.nodes[0]!.name);
+    expect(audit.code, audit.stdout).to.equal(0);
   });
 });

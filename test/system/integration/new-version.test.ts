@@ -4,6 +4,7 @@ import { TEST_TIMEOUT_MS, useClusters } from '../../support/cluster-hooks.js';
 import type { Cluster, TestNode } from '../../support/cluster.js';
 import { eventually, PROJECT } from '../../support/process.js';
 import { itSlow } from '../../support/depth.js';
+import { acceptDifferences, untilCutover } from '../../support/versions.js';
 
 /** The command of `deposits-app.ts` with this account limit. */
 const withLimit = (limit: number, states = ''): string =>
@@ -89,6 +90,8 @@ describe('integration: a new application version', function () {
       const near = all.client({ servers: [first.name, leader.name] });
       expect((await near.read('bob', { anywhere: true })).value).to.equal('bob has 2000');
 
+      await readiness(first, /paxosd accept-version/);
+      await acceptDifferences([first]);
       await restart(second, withLimit(1000, 'saves'));
       const next = await active(all, old);
       expect(await deposits(all, 'ann 0', 'cora 1001', 'cora 7')).to.deep.equal([
@@ -100,6 +103,7 @@ describe('integration: a new application version', function () {
 
       // Roll back. The node that still has the old version counts towards the majority.
       await restart(first, withLimit(9999, 'saves'));
+      await untilCutover(all.nodes, next);
       expect(await active(all, next)).to.equal(old);
       expect(await deposits(all, 'ann 0', 'cora 1001')).to.deep.equal(['ann has 1500', 'cora has 1008']);
     },

@@ -10,10 +10,14 @@ import { byRole, ProgramMachine, startAll } from '../../support/program-machine.
 import { needsPython } from '../../support/python.js';
 
 class Machine extends ProgramMachine {
-  readonly path = join(this.directory, 'data.db');
-
   get command(): string[] {
-    return ['python3', '-S', join(PROJECT, 'test/keep/proxy/program.py'), this.path, `${this.port}`];
+    return [
+      'python3',
+      '-S',
+      join(PROJECT, 'test/keep/proxy/program.py'),
+      join(this.path, 'data.db'),
+      `${this.port}`,
+    ];
   }
 
   async untilProblems(code: string, count: number): Promise<void> {

@@ -1,7 +1,6 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import type { Client } from '../../../clients/typescript/client.js';
 import { copySnapshot } from '../../../src/cluster/snapshots/snapshot-copy.js';
 import { SnapshotTransfer } from '../../../src/cluster/snapshots/snapshot-transfer.js';
 import { entry } from '../../../src/core/types/ids.js';
@@ -11,32 +10,13 @@ import { appPath } from '../../../src/snapshots/files.js';
 import { Snapshots } from '../../../src/snapshots/snapshots.js';
 import { BULK_BYTES } from '../../../src/snapshots/text.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../../support/cluster-hooks.js';
-import type { TestNode } from '../../support/cluster.js';
-import { itSlow } from '../../support/depth.js';
-import { PAXOSD, paxosd, PROJECT, runToEnd } from '../../support/process.js';
-import { describeWithReleases, initializeWithRelease, releasedScript } from '../../support/releases.js';
+import { paxosd, PROJECT, runToEnd } from '../../support/process.js';
 import { useTempDirectory } from '../../support/temp-directory.js';
 
 const SAVING_APP = `'${process.execPath}' '${PROJECT}dist/test/support/saving-app.js'`;
 
 /** Several chunks, of which the last is shorter. */
 const STATE_BYTES = 3 * BULK_BYTES + 1_000;
-
-const SEGMENT_BYTES = 32 * 1024;
-const FLAGS = ['--app-on', 'all', '--snapshot-log-bytes', String(SEGMENT_BYTES)];
-
-/** Its size makes a snapshot due after a few requests. */
-const LONG_VALUE = 'x'.repeat(50_000);
-
-/** Sends requests until each of `nodes` has only large snapshots, and has compacted the entries before them. */
-async function growState(nodes: readonly TestNode[], client: Client): Promise<void> {
-  const { entry: grown_at } = await client.request(`grow ${STATE_BYTES}`);
-  const hasCompacted = async (node: TestNode): Promise<boolean> =>
-    ((await node.status())?.snapshots?.log_from ?? 0) > grown_at;
-  for (const node of nodes) {
-    while (!(await hasCompacted(node))) await client.request(LONG_VALUE);
-  }
-}
 
 describe('integration: snapshots as raw bytes', function () {
   this.timeout(TEST_TIMEOUT_MS);
@@ -108,37 +88,5 @@ describe('integration: snapshots as raw bytes', function () {
     expect(stdout.replaceAll(/\s+/g, ' ')).to.match(
       /loading the application snapshot: 40 B, with .* read and written/,
     );
-  });
-
-  describeWithReleases('with an earlier release', () => {
-    // Release 0.4.0 does not know `raw`. Later ones apply it only to objects.
-    for (const release of ['1.0.0', '0.4.0'] as const) {
-      for (const role of ['sender', 'receiver'] as const) {
-        (release === '1.0.0' ? it : itSlow)(`arrive intact if the ${role} runs ${release}`, async () => {
-          const script = await releasedScript(release);
-          const flags = [...FLAGS, '--app-version', 'v1'];
-          const all = await cluster({ nodes: 1, starting: [], app: SAVING_APP, flags });
-          const nodes = [await all.another(), await all.another(), await all.another()] as const;
-          const [receiver, ...senders] = nodes;
-          for (const node of nodes) node.script = script;
-          await initializeWithRelease(nodes, SEGMENT_BYTES);
-          for (const node of role === 'sender' ? [receiver] : senders) node.script = PAXOSD;
-          await Promise.all(nodes.map((node) => node.start()));
-          const client = all.client({ servers: senders.map(({ name }) => name) });
-          // All members must first agree to enable compaction.
-          while (senders.every((node) => node.process.log('snapshot').length === 0)) {
-            await client.request(LONG_VALUE);
-          }
-          await receiver.kill();
-          await growState(senders, client);
-          await receiver.start();
-          expect((await receiver.process.logged('snapshot-received'))['bytes']).to.be.above(STATE_BYTES);
-          const { entry: last } = await client.request('x');
-          // The application verifies the checksum of the snapshot.
-          await receiver.until('its catch-up', ({ app }) => 'done' in app && (app.done ?? 0) > last);
-          expect(receiver.process.log('app-exited')).to.deep.equal([]);
-        });
-      }
-    }
   });
 });

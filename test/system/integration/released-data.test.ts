@@ -1,5 +1,5 @@
 import { existsSync, readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
-import { rename, rm, writeFile, stat } from 'node:fs/promises';
+import { rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { readIdentity } from '../../../src/journal/identity.js';
@@ -9,15 +9,12 @@ import { TEST_TIMEOUT_MS, useClusters } from '../../support/cluster-hooks.js';
 import type { Cluster, TestNode } from '../../support/cluster.js';
 import { FilesMachine, type Listing } from '../../support/files-service.js';
 import { MINIO } from '../../support/minio.js';
-import { NotesMachine } from '../../support/notes-machine.js';
-import { installMachine } from '../../support/program-machine.js';
 import { needsPython } from '../../support/python.js';
-import { expectKeys, put, succeed } from '../../support/restoring.js';
-import { extract } from './released-data/archives.js';
+import { PROJECT } from '../../support/project.js';
+import { RELEASES } from '../../support/releases.js';
+import { expectKeys, put, rebuildAt, succeed } from '../../support/restoring.js';
+import { extract, storeFlags } from './released-data/archives.js';
 import { rows as pair } from './released-data/pair.js';
-import { TwoDatabases } from './released-data/two-databases.js';
-
-const STORED_NOTES = Array.from({ length: 659 }, (_, i) => `note ${i}`);
 
 /** Unpacks an archive, and returns a node that has its data directory. */
 async function unpack(all: Cluster, name: string): Promise<TestNode> {
@@ -31,12 +28,6 @@ async function unpack(all: Cluster, name: string): Promise<TestNode> {
 const start = (node: TestNode, ...flags: readonly string[]): Promise<void> =>
   node.start('--listen', node.name, ...flags);
 
-async function expectNotes(node: TestNode, notes: NotesMachine): Promise<void> {
-  await node.until('the program', ({ ready, kept }) => ready && typeof kept?.runs_on === 'string');
-  await notes.write('new');
-  expect(await notes.read()).to.deep.equal([...STORED_NOTES, 'new']);
-}
-
 describe('integration: data written by release 0.3.0 (test/journal/released/README.md)', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
@@ -49,32 +40,6 @@ describe('integration: data written by release 0.3.0 (test/journal/released/READ
     await put(all, [node], 'new');
     await expectKeys(all, [node], 'v1', 'v2', 'new');
     expect(await node.status()).to.include({ deciding: 'v2' });
-  });
-
-  describe('with a replicated SQLite database', () => {
-    needsPython();
-
-    it('opens with its replica and working files', async () => {
-      const all = await cluster({ nodes: 0 });
-      const node = await unpack(all, '0.3.0-sqlite.tar.gz');
-      // The marker identifies the working file by device and inode, which unpacking has changed.
-      const database = join(all.directory, 'program/data.db');
-      const { dev, ino } = await stat(database);
-      await writeFile(`${database}.held`, `${dev} ${ino}\n`);
-      const notes = await installMachine(NotesMachine, node, join(all.directory, 'program'));
-      await start(node, ...notes.flags());
-      await expectNotes(node, notes);
-    });
-
-    itSlow('is recovered on a new machine from its snapshot and log', async () => {
-      const all = await cluster({ nodes: 0 });
-      const { directory } = await unpack(all, '0.3.0-sqlite.tar.gz');
-      const node = await all.another();
-      const [notes] = await NotesMachine.on(all, [node]);
-      await succeed(node, 'recover', directory, '--listen', node.name, '--data-dir', node.directory);
-      await notes.start();
-      await expectNotes(node, notes);
-    });
   });
 });
 
@@ -134,50 +99,6 @@ describe('integration: a directory replicated by release 0.4.0 (test/journal/rel
   });
 });
 
-describe('integration: two databases replicated by release 0.4.0 (test/journal/released/README.md)', function () {
-  this.timeout(TEST_TIMEOUT_MS);
-  needsPython();
-  const cluster = useClusters();
-
-  for (const [declare, kind, title] of [
-    [itSlow, 'databases', 'after a shutdown'],
-    [it, 'changeset', 'after a crash within a large changeset, which is discarded'],
-  ] as const) {
-    declare(`open ${title}`, async () => {
-      const all = await cluster({ nodes: 0 });
-      const node = await unpack(all, `0.4.0-${kind}.tar.gz`);
-      const count = Number(readFileSync(join(all.directory, 'expected.json'), 'utf8'));
-      const rows = Array.from({ length: count + 1 }, (_, i) => i);
-      const machine = await installMachine(TwoDatabases, node, join(all.directory, 'program'));
-      await start(node, ...machine.flags());
-      expect(await machine.rows()).to.deep.equal(rows.slice(0, -1));
-      expect(existsSync(`${machine.path}.before-1`), 'the working file').to.equal(kind === 'changeset');
-      for (const table of ['t', 'u']) await machine.sql(`insert into ${table} values (${count})`);
-      await node.kill();
-      await start(node, ...machine.flags());
-      expect([await machine.rows(), await machine.sql('select v from u')]).to.deep.equal([rows, rows]);
-    });
-  }
-
-  itSlow('lose no file if the node is killed at each step of their conversion', async () => {
-    const all = await cluster({ nodes: 0 });
-    const node = await unpack(all, '0.4.0-changeset.tar.gz');
-    const machine = await installMachine(TwoDatabases, node, join(all.directory, 'program'));
-    const read = (path: string): Buffer => Buffer.concat(['', '-wal'].map((end) => readFileSync(path + end)));
-    const before = read(machine.path);
-    for (const code of ['app-attached', 'keep-aside', 'keep-starts']) {
-      await start(node, ...machine.flags());
-      await node.process.logged(code);
-      await node.kill();
-    }
-    await start(node, ...machine.flags());
-    expect(await machine.rows()).to.have.length(
-      Number(readFileSync(join(all.directory, 'expected.json'), 'utf8')),
-    );
-    expect(read(`${machine.path}.before-1`).equals(before)).to.equal(true);
-  });
-});
-
 describeRows(
   'integration: a pair of release 0.4.0',
   import.meta.resolve('./released-data/pair.js'),
@@ -185,7 +106,7 @@ describeRows(
   MINIO === undefined ? 'needs minio' : undefined,
 );
 
-for (const release of ['0.5.0', '0.6.0', '0.7.0', '0.8.0', '1.0.0'] as const) {
+for (const release of ['0.5.0', '0.6.0', '0.7.0', '0.8.0', '1.0.0', '1.1.0'] as const) {
   describe(`integration: data written by release ${release} (test/journal/released/README.md)`, function () {
     this.timeout(TEST_TIMEOUT_MS);
     needsPython();
@@ -220,27 +141,73 @@ for (const release of ['0.5.0', '0.6.0', '0.7.0', '0.8.0', '1.0.0'] as const) {
         for (const suffix of has_files ? ['', '.paxosd'] : []) {
           await rename(join(all.directory, `files${suffix}`), machine.path + suffix);
         }
-        await start(node, ...(kind === 'pinned' ? machine.flagsWithDatabase() : machine.flags()));
+        await start(node, ...machine.flags());
         await expectDirectory(all, machine);
         expect(existsSync(`${machine.path}.paxosd/before-1`), 'files moved aside').to.equal(false);
       });
     }
-
-    for (const [declare, kind, title] of [
-      [itSlow, 'databases', 'after a shutdown'],
-      [it, 'wal', 'after a crash'],
-    ] as const) {
-      declare(`opens two databases ${title}`, async () => {
-        const all = await cluster({ nodes: 0 });
-        const node = await unpack(all, `${release}-${kind}.tar.gz`);
-        const count = Number(readFileSync(join(all.directory, 'expected.json'), 'utf8'));
-        const rows = Array.from({ length: count + 1 }, (_, i) => i);
-        const machine = await installMachine(TwoDatabases, node, join(all.directory, 'program'));
-        await start(node, ...machine.flags());
-        expect(await machine.rows()).to.deep.equal(rows.slice(0, -1));
-        for (const table of ['t', 'u']) await machine.sql(`insert into ${table} values (${count})`);
-        expect([await machine.rows(), await machine.sql('select v from u')]).to.deep.equal([rows, rows]);
-      });
-    }
   });
 }
+
+describe('integration: other data of the releases (test/journal/released/README.md)', function () {
+  this.timeout(TEST_TIMEOUT_MS);
+  needsPython();
+  const cluster = useClusters();
+
+  const expectedIn = (all: Cluster): Listing =>
+    JSON.parse(readFileSync(join(all.directory, 'expected.json'), 'utf8')) as Listing;
+
+  it('opens the compacted log of 0.2.0', async () => {
+    const all = await cluster({ nodes: 0, app: 'kvapp' });
+    const node = await unpack(all, '0.2.0-app.tar.gz');
+    expect(await readIdentity(node.directory)).to.include({ format: 2 });
+    await start(node);
+    await put(all, [node], 'new');
+    await expectKeys(all, [node], 'first', 'last', 'new');
+  });
+
+  for (const release of Object.keys(RELEASES).filter((name) => name !== '0.1.0')) {
+    it(`restores a one-off backup of ${release}`, async () => {
+      const all = await cluster({ nodes: 0, app: 'kvapp', flags: ['--app-version', 'v1'] });
+      extract(`${release}-app-backup.tar.gz`, all.directory);
+      const node = await rebuildAt(await all.another(), 'restore', join(all.directory, 'backup'));
+      await expectKeys(all, [node], 'first', 'last');
+    });
+  }
+
+  it('restores a one-off backup of a directory', async () => {
+    const all = await cluster({ nodes: 0 });
+    extract('1.1.0-directory-backup.tar.gz', all.directory);
+    const node = await all.another();
+    const [machine] = await FilesMachine.on(all);
+    await succeed(
+      node,
+      'restore',
+      join(all.directory, 'backup'),
+      '--listen',
+      node.name,
+      '--data-dir',
+      node.directory,
+    );
+    await machine.start();
+    await expectDirectory(all, machine);
+  });
+
+  it('opens a log that has migrated from a database to a directory', async () => {
+    const all = await cluster({ nodes: 0 });
+    const node = await unpack(all, '1.1.0-migrated.tar.gz');
+    const [machine] = await FilesMachine.on(all);
+    await start(node, ...machine.flags());
+    expect(await machine.list()).to.deep.equal(expectedIn(all));
+  });
+
+  it("opens the checkpoints of an application's database", async () => {
+    const all = await cluster({ nodes: 0 });
+    const node = await unpack(all, '1.1.0-checkpoints.tar.gz');
+    await start(node, ...storeFlags(PROJECT));
+    const client = all.client();
+    await client.request('insert into t values (3)');
+    const { value } = await client.read('select group_concat(v) as found from t');
+    expect(value).to.include('"1,2,3"');
+  });
+});

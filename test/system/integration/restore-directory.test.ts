@@ -43,7 +43,7 @@ describe('integration: the backup of a directory with restrictive modes', functi
     fs.copyFileSync(join(archive, 'notes.db'), raw(`${archive}/caf\xe9.db`));
     fs.chmodSync(archive, 0o555);
     try {
-      await machine.node.start(...machine.flags(), '--backup-to', store, '--backup-sync');
+      await machine.node.start(...machine.flags(), '--backup-to', store);
       await machine.list();
       await machine.upload({});
       await machine.node.kill();

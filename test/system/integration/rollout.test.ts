@@ -7,6 +7,8 @@ import type { Cluster, TestNode } from '../../support/cluster.js';
 import { eventually, paxosd, PROJECT, runToEnd } from '../../support/process.js';
 import { addMember, backUp, succeed } from '../../support/restoring.js';
 import { useTempDirectory } from '../../support/temp-directory.js';
+import { firstGroup } from '../../support/patterns.js';
+import { acceptDifferences } from '../../support/versions.js';
 
 /** Responds with WORD and the number of requests. The second argument lists its features and defects. */
 const APP = `import { readFileSync, writeFileSync } from 'node:fs';
@@ -66,6 +68,65 @@ describe('integration: rollouts that go wrong', function () {
   }
 
   const ready = (node: TestNode): Promise<unknown> => node.until('readiness', (status) => status.ready);
+
+  it('block a version that responds differently on every node, until it is accepted', async () => {
+    const all = await start(3, app('seat', 'state'), '--app-version', 'one');
+    const { leader, followers } = await all.roles();
+    await restart(followers[0]!, app('place', 'state'), '--app-version', 'two');
+    await request(all);
+    await blocked(followers[0]!, /paxosd accept-version two/);
+    // This standby has compared nothing, and completes a majority.
+    await restart(followers[1]!, app('place', 'state'), '--app-version', 'two');
+    await blocked(followers[1]!, /paxosd accept-version two/);
+    expect(await request(all)).to.equal('seat 3');
+    const mistyped = await all.command('accept-version', 'tow', '--ask', leader.name);
+    expect(mistyped.stderr).to.include('no member runs version tow');
+    expect(mistyped.code).to.equal(1);
+    await succeed(leader, 'accept-version', 'two', '--ask', followers[0]!.name);
+    await leader.until('the cutover', ({ deciding }) => deciding === 'two');
+    expect(await request(all)).to.equal('place 4');
+  });
+
+  it('keep such a version blocked after a crash of all nodes, and after a recovery', async () => {
+    const all = await start(3, app('seat', 'state'), '--app-version', 'one');
+    const { leader, followers } = await all.roles();
+    const next = ['--app', app('place', 'state'), '--app-version', 'two'];
+    for (const node of [...followers, leader]) {
+      await node.process.end('SIGTERM');
+      await node.start(...next);
+      if (node === followers[0]) await request(all);
+      await blocked(node, /paxosd accept-version two/);
+    }
+    await Promise.all(all.nodes.map((node) => node.kill()));
+    const sources = all.nodes.map((node) => node.directory);
+    await all.nodes[0]!.start(...next);
+    await all.nodes[1]!.start(...next);
+    for (const node of all.nodes.slice(0, 2)) await blocked(node, /paxosd accept-version two/);
+    await Promise.all(all.nodes.slice(0, 2).map((node) => node.kill()));
+
+    const node = await all.another();
+    await succeed(node, 'recover', ...sources, '--listen', node.name, '--data-dir', node.directory);
+    await node.start(...next);
+    await blocked(node, /paxosd accept-version two/);
+    await succeed(node, 'accept-version', 'two', '--ask', node.name);
+    await node.until('the cutover', ({ deciding }) => deciding === 'two');
+  });
+
+  it('skip a crashing entry after a power failure only with --accept-loss', async () => {
+    const all = await start(1, app('seat', 'crashes'));
+    const node = all.nodes[0]!;
+    (await all.session()).raw.request(1, 'poison');
+    const { reason } = await node.until('a suggestion', (status) => /paxosd skip/.test(status.reason ?? ''));
+    const entry = firstGroup(/The entry is request 1 of session .* skip (\d+)$/, reason ?? '');
+    await node.kill();
+    await node.start();
+    const after = await node.until('the crashes', (status) => /crashes repeatedly/.test(status.reason ?? ''));
+    expect(after.reason).to.not.include('skip');
+    expect((await all.command('skip', entry, '--ask', node.name)).stderr).to.include('--accept-loss');
+    const output = await succeed(node, 'skip', entry, '--accept-loss', entry, '--ask', node.name);
+    expect(output).to.include('never receives request 1 of session');
+    expect(await request(all)).to.equal('seat 2');
+  });
 
   it('continue from just before a crashing entry with another version', async () => {
     const all = await start(1, app('seat', 'state,crashes'));
@@ -319,15 +380,24 @@ describe('integration: rollouts that go wrong', function () {
     expect(follower.process.stderr).not.to.include('paxosd skip');
   });
 
-  itSlow('treat different responses under the same name as a new version', async () => {
+  itSlow('do not take different responses under the same name for a new version', async () => {
     const all = await start(3, app('seat', 'state'), '--app-version', 'one');
     const { leader, followers } = await all.roles();
     for (const node of followers) await restart(node, app('place', 'state'));
+    await eventually('the doubt of both followers', async () => {
+      expect(await request(all)).to.match(/^seat /);
+      const statuses = await Promise.all(followers.map((node) => node.status()));
+      return statuses.every((status) => status?.audit?.doubt?.is_response === true) || undefined;
+    });
+    expect(await leader.status()).to.include({ deciding: 'one', role: 'leader' });
+
+    for (const node of followers) await restart(node, app('place', 'state'), '--app-version', 'two');
     await eventually('a cutover', async () => {
       await request(all);
-      return (await leader.status())?.deciding === 'one+changed.1' || undefined;
+      await acceptDifferences(followers);
+      return (await leader.status())?.deciding === 'two' || undefined;
     });
-    await restart(leader, app('place', 'state'));
+    await restart(leader, app('place', 'state'), '--app-version', 'two');
     await Promise.all(all.nodes.map((node) => ready(node)));
     await (await all.leader()).kill();
     expect(await request(all)).to.match(/^place /);

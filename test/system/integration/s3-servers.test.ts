@@ -44,7 +44,7 @@ for (const { name, program, start } of EVERY ? SERVERS : []) {
       const url = server!.url('pair');
       const all = await cluster({ nodes: 2, app: 'kvapp', starting: [], env: S3_ENV, default_times: true });
       await Promise.all(
-        all.nodes.map((node) => node.start('--backup-to', url, '--backup-sync', '--tiebreaker')),
+        all.nodes.map((node) => node.start('--backup-to', url, '--backup-unencrypted', '--tiebreaker')),
       );
       await put(all, all.nodes, 'on two disks');
       await caughtUp(await all.leader());

@@ -5,7 +5,7 @@ import { objectsPath } from '../../../src/snapshots/files.js';
 import { itSlow } from '../../support/depth.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS, type Cluster, type TestNode } from '../../support/cluster.js';
-import { PROJECT } from '../../support/process.js';
+import { eventually, PROJECT } from '../../support/process.js';
 import { backUp, rebuildAt, succeed } from '../../support/restoring.js';
 
 const objectsApp = (directory: string): string =>
@@ -75,7 +75,11 @@ describe('integration: snapshots with objects', function () {
     await away.kill();
     for (const value of ['put 2 1 7000', 'put 100 2 0', 'put 200 3 1000']) await request(all, value);
     await compact(all);
-    expect(objectsOf(leader.directory, 2), 'versions of a replaced file').to.have.length(1);
+    // Unused objects are deleted after the journal has been compacted.
+    await eventually(
+      'one version of a replaced file',
+      () => objectsOf(leader.directory, 2).length === 1 || undefined,
+    );
 
     // Each sender has another damaged object.
     damage(leader.directory, 200);

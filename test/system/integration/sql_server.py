@@ -1,6 +1,6 @@
-"""An HTTP server that executes each POSTed SQL statement: sql_server.py PORT DATABASE.
+"""An HTTP server that executes each POSTed SQL statement: sql_server.py PORT DATABASE STARTUP.
 
-If DATABASE.startup exists, it is executed first, with `connect` and `options` in scope.
+If the file STARTUP exists, it is executed first, with `connect` and `options` in scope.
 """
 
 import json
@@ -32,8 +32,8 @@ class Handler(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
 
-if os.path.exists(sys.argv[2] + ".startup"):
-    with open(sys.argv[2] + ".startup") as startup:
+if os.path.exists(sys.argv[3]):
+    with open(sys.argv[3]) as startup:
         exec(startup.read())
 connect().execute("create table if not exists t (v)").connection.close()
 ThreadingHTTPServer.address_family = socket.AF_INET6 if ":" in options["host"] else socket.AF_INET

@@ -26,10 +26,10 @@ const HEALTH_CHECK = [
 
 /** Runs the program of the operations test. */
 class SqliteMachine extends ProgramMachine {
-  readonly path = join(this.directory, 'data.db');
+  readonly database = join(this.path, 'data.db');
 
   get command(): string[] {
-    return programCommand(this.path, 'serve', `${this.port}`);
+    return programCommand(this.database, 'serve', `${this.port}`);
   }
 }
 
@@ -40,7 +40,7 @@ class DaemonMachine extends SqliteMachine {
   }
 }
 
-type Machine = Pick<ProgramMachine, 'node' | 'directory' | 'path' | 'url'>;
+type Machine = Pick<SqliteMachine, 'node' | 'directory' | 'path' | 'database' | 'url'>;
 
 async function startMachines(all: Cluster, ...flags: readonly string[]): Promise<Machine[]> {
   const machines = await SqliteMachine.on(all);
@@ -66,13 +66,6 @@ function primaryOf(machines: readonly Machine[], old_pid?: number): Promise<Mach
   });
 }
 
-/** The program creates its database, so it may serve briefly before it is restarted once in WAL mode. */
-async function firstPrimary(machines: readonly Machine[]): Promise<Machine & { pid: number }> {
-  const hasRestarted = ({ node }: Machine): boolean => node.process.log('keep-starts').length > 1;
-  await eventually('the restart of the program', () => machines.find(hasRestarted));
-  return primaryOf(machines);
-}
-
 const othersThan = (machines: readonly Machine[], { node }: Machine): Machine[] =>
   machines.filter((one) => one.node !== node);
 
@@ -87,7 +80,10 @@ const rows = ({ url }: Machine): Promise<string[]> =>
 const exec = ({ node }: Machine, ...words: readonly string[]): string[] =>
   paxosd('exec', '--data-dir', node.directory, ...words);
 
-const insert = ({ path }: Machine, id: string): string[] => ['--', ...programCommand(path, 'insert', id)];
+const insert = ({ database }: Machine, id: string): string[] => [
+  '--',
+  ...programCommand(database, 'insert', id),
+];
 
 /** Starts a command whose descendant in another session waits for the file `continue`, and returns its pid. */
 async function startWaiting(all: Cluster, machine: Machine): Promise<{ client: Program; pid: number }> {
@@ -104,7 +100,7 @@ describe('integration: supervision and administration', function () {
   it('runs commands on the primary only, restarts a program that hangs, and then fails over', async () => {
     const all = await cluster({ nodes: 3, starting: [] });
     const machines = await startMachines(all, ...HEALTH_CHECK);
-    const first = await firstPrimary(machines);
+    const first = await primaryOf(machines);
     const replica = othersThan(machines, first)[0]!;
     const [inserted, refused] = await Promise.all([
       runToEnd(exec(first, ...insert(first, 'by exec'))),
@@ -149,7 +145,7 @@ describe('integration: supervision and administration', function () {
     async () => {
       const all = await cluster({ nodes: 3, starting: [] });
       const machines = await startMachines(all);
-      const first = await firstPrimary(machines);
+      const first = await primaryOf(machines);
       const others = othersThan(machines, first);
       const { client, pid } = await startWaiting(all, first);
       for (const { node } of others) node.process.signal('SIGSTOP');
@@ -195,9 +191,9 @@ describe('integration: supervision and administration', function () {
   itSlow('aborts a command that keeps writing, so that a switchover completes', async () => {
     const all = await cluster({ nodes: 3, starting: [], flags: STABLE_PRIMARY_FLAGS });
     const machines = await startMachines(all);
-    const first = await firstPrimary(machines);
+    const first = await primaryOf(machines);
     const script = `import sqlite3
-db = sqlite3.connect('${first.path}', isolation_level=None)
+db = sqlite3.connect('${first.database}', isolation_level=None)
 db.execute('create table counter as select 0 as n')
 print('started')
 while True: db.execute('update counter set n = n + 1')`;
@@ -211,7 +207,7 @@ while True: db.execute('update counter set n = n + 1')`;
   it('does not report success if a signal ends a command in a terminal, or its input fails', async function () {
     skipIf(this, lacks('script', isOnPath('script')));
     const all = await cluster({ nodes: 1, starting: [] });
-    const machine = await firstPrimary(await startMachines(all));
+    const machine = await primaryOf(await startMachines(all));
     const line = shellJoin(exec(machine, '--', 'sh', '-c', 'echo "pids $$ $PPID."; exec sleep 600'));
     for (const [target, expected] of [
       ['client', 143],
@@ -246,7 +242,7 @@ sys.exit(subprocess.run(sys.argv[1:], stdin=theirs).returncode)`;
   itSlow('passes input, output, signals, terminals and exit codes', async () => {
     const all = await cluster({ nodes: 1, starting: [] });
     const machines = await startMachines(all);
-    const machine = await firstPrimary(machines);
+    const machine = await primaryOf(machines);
     const shell = (line: string): ReturnType<typeof runToEnd> =>
       runToEnd(['sh', '-c', line], { cwd: machine.directory });
     const line = (...words: string[]): string => shellJoin(exec(machine, '--', ...words));
@@ -291,17 +287,16 @@ sys.exit(subprocess.run(sys.argv[1:], stdin=theirs).returncode)`;
       const machines = await SqliteMachine.on(all);
       for (const { directory } of machines) writeFileSync(join(directory, 'migrate.sh'), 'true\n');
       await Promise.all(machines.map((one) => one.start('--pre-start', `sh ${one.directory}/migrate.sh`)));
-      const [broken, upgraded] = othersThan(machines, await firstPrimary(machines)) as [Machine, Machine];
+      const [broken, upgraded] = othersThan(machines, await primaryOf(machines)) as [Machine, Machine];
       writeFileSync(join(broken.directory, 'migrate.sh'), 'exit 4\n');
       const failed = await all.command('move-program', broken.node.name);
       expect(failed).to.include({ code: 1 });
       expect(broken.node.process.log('keep-ended')[0]?.msg).to.match(
         /pre-start command .* exited with code 4/,
       );
-      writeFileSync(
-        join(upgraded.directory, 'migrate.sh'),
-        shellJoin(programCommand(upgraded.path, 'insert', 'migrated')),
-      );
+      // The failover may still start the program there, so the command can run twice.
+      const migration = shellJoin(programCommand(upgraded.database, 'insert', 'migrated'));
+      writeFileSync(join(upgraded.directory, 'migrate.sh'), `if mkdir "$0.done"; then ${migration}; fi`);
       const current = await primaryOf(othersThan(machines, broken));
       // It may have become the primary before its upgrade.
       if (current.node === upgraded.node) process.kill(current.pid, 'SIGKILL');

@@ -2,7 +2,6 @@ import { rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { openStore } from '../../../src/object-store/open-store.js';
-import { readIdentity } from '../../../src/journal/identity.js';
 import type { MemberList, PairStatus } from '../../../src/cluster/members/member-list.js';
 import { succeed } from '../../backup/continuous/support.js';
 import { itSlow } from '../../support/depth.js';
@@ -10,8 +9,7 @@ import type { Cluster, TestNode } from '../../support/cluster.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../../support/cluster-hooks.js';
 import { describeWithMinio, Minio, S3_ENV } from '../../support/minio.js';
 import { testToken } from '../../support/keyed.js';
-import { eventually, PAXOSD } from '../../support/process.js';
-import { HAS_RELEASES, releasedScript } from '../../support/releases.js';
+import { eventually } from '../../support/process.js';
 
 async function untilPair(node: TestNode, state: PairStatus['state'], text = /./): Promise<PairStatus> {
   const status = await node.until(
@@ -115,7 +113,7 @@ describeWithMinio('two machines and a bucket', function () {
 
   it('leave the service to a restored cluster that has taken over their backup', async () => {
     const url = (await store()).url('restored');
-    const flags = ['--backup-to', url, '--tiebreaker'];
+    const flags = ['--backup-to', url, '--backup-unencrypted', '--tiebreaker'];
     const { all, a, b } = await protectedPair(...flags);
     for (const node of all.nodes) {
       await node.until('a timeline', ({ backup }) => typeof backup?.timeline === 'string');
@@ -123,7 +121,7 @@ describeWithMinio('two machines and a bucket', function () {
     await Promise.all(all.nodes.map((node) => node.kill()));
     await rename(b.directory, `${b.directory}.old`);
     await succeed('restore', url, '--listen', b.name, '--data-dir', b.directory);
-    await b.start(...flags);
+    await b.start(...flags, '--echo');
     const { entry } = await all.client({ servers: [b.name] }).request('after the restore');
     await b.until('the upload', ({ backup }) => (backup?.uploaded ?? 0) > entry);
 
@@ -186,14 +184,14 @@ describeWithMinio('two machines and a bucket', function () {
     await untilPair(a, 'protected');
   });
 
-  itSlow('acknowledge a write of a lone node with --backup-sync only once the backup has it', async () => {
+  it('acknowledge a write of a lone node only once the backup has it', async () => {
     const proxy = await (await store()).proxy();
     const backup = [
       '--backup-to',
       (await store()).url('sync', proxy),
       '--backup-every',
       '1h',
-      '--backup-sync',
+      '--backup-unencrypted',
     ];
     const { all, a, b } = await protectedPair(...backup, '--tiebreaker', '--request-timeout-ms', '2000');
     const client = all.client();
@@ -209,34 +207,13 @@ describeWithMinio('two machines and a bucket', function () {
     proxy.fault = () => ({ status: 503, code: 'SlowDown' });
     let is_acknowledged = false;
     const held = client.request('while the store is down').finally(() => (is_acknowledged = true));
-    await a.until('a blocked write', ({ reason }) => reason?.includes('--backup-sync') === true);
+    await a.until(
+      'a blocked write',
+      ({ reason }) => reason?.includes('the backup has not received') === true,
+    );
     expect(is_acknowledged).to.equal(false);
     proxy.fault = () => undefined;
     const { entry } = await held;
     expect(await uploaded()).to.be.above(entry);
   });
-
-  if (HAS_RELEASES) {
-    itSlow('log nothing new until the member of release 0.3.0 is upgraded', async () => {
-      const flags = flagsFor((await store()).url('upgrade'));
-      const all = await cluster({ nodes: 2, starting: [], env: S3_ENV, default_times: true });
-      const [current, old] = all.nodes as [TestNode, TestNode];
-      old.script = await releasedScript('0.3.0');
-      await Promise.all([current.start(...flags), old.start()]);
-      await all.client().request('mixed');
-      await untilPair(current, 'unprotected', /without --tiebreaker/);
-      await old.process.end('SIGTERM');
-      await untilPair(current, 'waiting', /not armed/);
-      await eventually('a missing quorum', async () =>
-        (await members(all, current)).may_fail < 0 ? true : undefined,
-      );
-      for (const { directory } of all.nodes) {
-        expect((await readIdentity(directory)).format ?? 1).to.be.below(4);
-      }
-      old.script = PAXOSD;
-      await old.start(...flags);
-      await untilPair(old, 'protected');
-      expect(await readIdentity(old.directory)).to.include({ format: 4 });
-    });
-  }
 });

@@ -30,10 +30,12 @@ const LEFT_OUT: Readonly<Record<string, readonly string[]>> = {
     'paxosd --as',
     'paxosd without --as',
   ],
-  'an idle client is unauthenticated and has other timeouts; see test/net/guarded-port.test.ts': [
+  'an idle client is unauthenticated and has other timeouts; see test/net/clients/guarded-port.test.ts': [
     'integration: invalid input row 75',
   ],
-  'a client without a token may send only a few bytes; see test/net/guarded-port.test.ts': ['faults: bytes'],
+  'a client without a token may send only a few bytes; see test/net/clients/guarded-port.test.ts': [
+    'faults: bytes',
+  ],
   'the relay cannot recognize heartbeats in sealed datagrams': [
     'faults: packet loss, duplication and delay row 16',
   ],

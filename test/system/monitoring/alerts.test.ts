@@ -72,7 +72,7 @@ describe('monitoring', function () {
   });
 
   withPromtool('has valid alert rules and a dashboard that queries only existing metrics', async () => {
-    expect((await promtool(['check', 'rules', ALERTS])).text).to.contain('15 rules found');
+    expect((await promtool(['check', 'rules', ALERTS])).text).to.contain('16 rules found');
     const queries = await dashboardQueries();
     const known = namesIn(await metrics());
     const queried = queries.join().match(/\b(?:paxosd|process|nodejs)_\w+/g) ?? [];

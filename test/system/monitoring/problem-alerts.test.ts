@@ -61,6 +61,23 @@ describe('monitoring: alerts for problems', function () {
     },
   );
 
+  withPromtool('alerts if no node has passed an audit for two days, unless none ever has', async () => {
+    const DAY_MIN = 24 * 60;
+    // The clock of promtool starts at 0.
+    const after = (minutes: number, ...values: string[]): Promise<string[]> =>
+      firingFor(
+        values.map((value, i) => ({
+          series: `paxosd_audit_equal_timestamp_seconds{instance="${i}",job="paxosd"}`,
+          values: `${value}x${minutes}`,
+        })),
+        minutes,
+      );
+    expect(await after(2 * DAY_MIN - 10, '1+0')).to.eql([]);
+    expect(await after(2 * DAY_MIN + 10, '1+0', '0+0')).to.eql(['PaxosdAuditOverdue']);
+    expect(await after(2 * DAY_MIN + 10, '1+0', '1+60')).to.eql([]);
+    expect(await after(2 * DAY_MIN + 10, '0+0')).to.eql([]);
+  });
+
   it('documents every code, and labels the rules only with existing codes', () => {
     const page = readText('docs/appendix/problem-codes.md');
     expect(PROBLEM_CODES.filter((code) => !page.includes(`\`${code}\``))).to.eql([]);

@@ -7,7 +7,6 @@ import type { Deployment } from './harness/deployment.js';
 import { BUILD_UNDER_TEST } from './harness/builds.js';
 import { names, type Machine } from './harness/machine.js';
 import type { UserFile } from './harness/model.js';
-import { SqliteService } from './harness/services.js';
 import { DETECTION_TIMEOUT_MS } from './harness/timeouts.js';
 import { within } from './harness/violation.js';
 
@@ -38,20 +37,10 @@ export async function awaitRecovery(deployment: Deployment): Promise<void> {
       `${machine.name} is configured correctly but does not become ready`,
       async () => {
         if (!machine.running) throw new Violation('recovery', `${machine.name} exited unexpectedly`);
-        if (await machine.isReady()) return true;
-        return (await onlyForwards(deployment, machine)) && deployment.write(machine);
+        return machine.isReady();
       },
     );
   }
-}
-
-/** With `--keep FILE`, a node of a release before 0.5.0 is not ready once an upgraded one is the primary (docs/appendix/upgrade-notes.md). */
-async function onlyForwards(deployment: Deployment, { build }: Machine): Promise<boolean> {
-  const { service } = deployment;
-  if (!build.logs_changesets || !(service instanceof SqliteService) || service.kept !== 'database') {
-    return false;
-  }
-  return (await deployment.findPrimary())?.build === BUILD_UNDER_TEST;
 }
 
 function remainingDetectionTime({ model }: Deployment): number {
@@ -123,7 +112,7 @@ function filesBelow(top: string): string[] {
 }
 
 function isOnDisk({ path, marker }: UserFile): boolean {
-  // With --keep DIR, files are moved aside into a directory within the volume, or next to it.
+  // Files are moved aside into a directory within the volume, or next to it.
   const top = dirname(dirname(path));
   return filesBelow(top)
     .filter((name) => name.startsWith('program') && basename(name).startsWith(basename(path)))
@@ -140,10 +129,7 @@ function isOnDisk({ path, marker }: UserFile): boolean {
 /** If `paxosd members` reports that N members may fail, the service survives SIGKILL of N members. */
 async function checkTolerance(deployment: Deployment, random: SeededRandom): Promise<void> {
   const { model, running } = deployment;
-  const is_mixed = running.some(({ build }) => build === BUILD_UNDER_TEST);
-  const candidates = running.filter(
-    (machine) => machine.build.has_member_commands && !(is_mixed && excludesUpgraded(deployment, machine)),
-  );
+  const candidates = running.filter((machine) => machine.build.has_member_commands);
   if (candidates.length === 0) return;
   const reporter = random.pick(candidates);
   const may_fail = await settledTolerance(deployment, reporter);
@@ -187,18 +173,12 @@ async function reportsFullQuorum({ model, token }: Deployment, reporter: Machine
   return body.includes('full and the other voters are no quorum');
 }
 
-/** While a member runs 0.3.0, upgraded nodes cannot become the primary. That member does not know this. */
-function excludesUpgraded({ options }: Deployment, { build }: Machine): boolean {
-  return options.mode === 'keep' && !build.hasFlag('--keep-ignore');
-}
-
 /** Reads `may_fail` once it has had time to reflect the last step. */
 export async function settledTolerance(deployment: Deployment, reporter: Machine): Promise<number> {
   const { model } = deployment;
   let reported = -1;
   const read = async (): Promise<number> => (reported = await reportedTolerance(deployment, reporter));
-  const old = model.members.filter((machine) => excludesUpgraded(deployment, machine)).length;
-  const tolerance = old > 0 ? Math.min(model.tolerance, old - 1) : model.tolerance;
+  const { tolerance } = model;
   // A follower of 0.1.0 sends messages only to the leader, so another follower cannot count it.
   if (model.members.some(({ build }) => !build.has_member_commands)) await read();
   else if (model.mistake === undefined) {

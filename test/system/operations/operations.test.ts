@@ -13,11 +13,11 @@ const TIMEOUT_MS = 240_000;
 
 /**
  * Both modes, with and without a key. The steps of each seed are listed so that a new procedure changes neither its
- * coverage nor its duration. `npm run test:operations` selects steps at random.
+ * coverage nor its duration. `npm run seeded -- operations --single-seeds` selects steps at random.
  */
 const SEEDS: readonly Pick<SeedOptions, 'seed' | 'steps'>[] = [
   { seed: 1, steps: ['install', 'edit-on-replica', 'correct-mistake', 'copy'] },
-  { seed: 2, steps: ['install-with-symlink', 'correct-mistake', 'wrong-database-path'] },
+  { seed: 2, steps: ['install', 'wrong-program-port', 'correct-mistake'] },
   { seed: 6, steps: ['install', 'restore'] },
   { seed: 2, steps: ['install-auto-init', 'auto-init-without-volumes'] },
   { seed: 3, steps: ['install-auto-init', 'replace', 'auto-init-without-volumes'] },
@@ -33,7 +33,7 @@ const SEEDS: readonly Pick<SeedOptions, 'seed' | 'steps'>[] = [
       'restore',
     ],
   },
-  { seed: 1, steps: ['install', 'migrate-to-directory', 'edit-while-stopped', 'correct-mistake'] },
+  { seed: 1, steps: ['install', 'edit-while-stopped', 'correct-mistake'] },
   { seed: 2, steps: ['install', 'enable-backup', 'restore-to-time', 'check-backup'] },
   { seed: 3, steps: ['install', 'enable-backup', 'restore-chain', 'store-disappears'] },
   { seed: 4, steps: ['install', 'enable-backup', 'restore-if-empty-chain', 'restore-if-empty-on-member'] },

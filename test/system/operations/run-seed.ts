@@ -102,7 +102,7 @@ async function failureReport(error: unknown): Promise<string> {
   lines.push(
     '',
     `Complete logs: ${job.directory}`,
-    `Replay: ${variables.join('')}npm run test:operations -- --seed ${job.seed} --steps ${steps.join(',')}`,
+    `Replay: ${variables.join('')}npm run seeded -- operations --single-seeds --seed ${job.seed} --steps ${steps.join(',')}`,
   );
   return lines.join('\n');
 }

@@ -6,7 +6,8 @@ import { CACHE, describeSystems, prepare, succeed, useSite } from './systems/sys
 const COPY_SOURCES = `mkdir "$0/checkout" "$0/npm"
 git ls-files -z --cached --others --exclude-standard | tar --null --files-from - --create --ignore-failed-read | tar --extract --directory "$0/checkout"
 cp package.json package-lock.json "$0/npm" && cd "$0/npm"
-npm ci --ignore-scripts --no-audit --cache "$1/npm-cache"`;
+npm ci --ignore-scripts --no-audit --cache "$1/npm-cache"
+npm_config_cache="$1/npm-cache" node ../checkout/scripts/copy-native.js`;
 
 describeSystems('the Containerfile of the checkout', () => {
   const site = useSite();
@@ -26,7 +27,8 @@ describeSystems('the Containerfile of the checkout', () => {
     await system.run(`cd paxosd
       ${containerGuide('--tag paxosd-node')}
       docker run --volume data:/data paxosd-node init --listen 127.0.0.1:7001 --data-dir /data
-      docker run --volume data:/data --init --detach paxosd-node`);
+      docker run --volume data:/data paxosd-node key new /data/cluster.key
+      docker run --volume data:/data --env PAXOSD_KEY_FILE=/data/cluster.key --init --detach paxosd-node`);
     await system.until('docker ps', '(healthy)');
   });
 });

@@ -111,7 +111,7 @@ describeSystems(
 
     it('find their configuration, and wait for a starting node', async () => {
       await first.run(
-        'paxosd backup copy; paxosd status --config notes --timeout-ms 20000; paxosd move-program 2',
+        'paxosd backup copy; paxosd status --config notes --timeout-ms 20000; paxosd move-program 2 --config notes',
       );
       const wait = 'paxosd members --wait & sleep 2; systemctl start paxosd@notes; wait $!';
       expect(await systems[2]!.run(`systemctl stop paxosd@notes; ${wait}`)).to.include('10.0.0.3:7001');
@@ -252,6 +252,10 @@ describeSystems(
     it('install a rebuilt package from one of them', async () => {
       await first.run(`dpkg-deb --raw-extract ${PACKAGE} tree; cd tree; echo fixed > usr/share/doc/paxosd/rebuilt
         md5sum usr/share/doc/paxosd/rebuilt >> DEBIAN/md5sums; dpkg-deb -Znone --build . ../new.deb`);
+      await systems[1]!.run('chmod o+r /etc/paxosd/notes.backup.key');
+      const refusal = await first.run(`! ${SETUP} --upgrade new.deb 2>&1`);
+      expect(refusal).to.include('Nothing was changed').and.include('chmod o=');
+      await systems[1]!.run('chmod o= /etc/paxosd/notes.backup.key');
       await notes.writeDuring(async () => {
         await interrupt(systems, `${SETUP} --upgrade new.deb`, 'grep -q restarting output && sleep 1');
         for (const system of systems) await system.until('systemctl is-active paxosd@notes');
@@ -283,7 +287,7 @@ describeSystems(
         await (await primaryOf(systems)).run('systemctl kill --signal KILL paxosd@notes');
         await first.until(REPLACE);
         await healthy();
-        await first.until('paxosd move-program 4');
+        await first.until('paxosd move-program 4 --config notes');
       });
       await everywhere(systems, `grep '^join:.*10.0.0.4' ${CONFIG}; paxosd status --timeout-ms 20000`);
       await replacement.run(`set -a; . /etc/paxosd/notes.env; paxosd backup --check ${STORE} --config notes`);
@@ -316,7 +320,7 @@ describeSystems(
       await replica!.write(
         '/usr/local/bin/systemctl',
         `#!/bin/sh
-        if [ "$1" = stop ]; then rm "$0"; paxosd move-program >&2; fi; exec /usr/bin/systemctl "$@"`,
+        if [ "$1" = stop ]; then rm "$0"; paxosd move-program --config notes >&2; fi; exec /usr/bin/systemctl "$@"`,
       );
       await replica!.run(`chmod +x /usr/local/bin/systemctl; ${START_DEPENDENT}`);
       await notes.writeDuring(async () => {
@@ -439,7 +443,7 @@ describeSystems(
   NEEDS_STORE,
 );
 
-describeSystems('three machines with release 0.8.0', () => {
+describeSystems('three machines with release 1.1.0', () => {
   const site = useSite();
   let systems: System[];
   let workstation: System;
@@ -447,8 +451,8 @@ describeSystems('three machines with release 0.8.0', () => {
     workstation.run(`runuser -l admin -c '${command} --ssh admin@10.0.0.1 --yes'`);
 
   before(async () => {
-    await prepare('release-0.8.0');
-    const old = '/mnt/cache/release-0.8.0/*.deb';
+    await prepare('release-1.1.0');
+    const old = '/mnt/cache/release-1.1.0/*.deb';
     systems = await Promise.all([1, 2, 3].map((number) => bootMachine(site(), number, old)));
     workstation = await bootMachine(site(), 5);
   });
@@ -461,9 +465,9 @@ describeSystems('three machines with release 0.8.0', () => {
     await new Notes(site(), clientOf(systems)).writeDuring(async () => {
       await asAdmin(`paxosd setup notes --upgrade ${PACKAGE}`);
     });
-    expect(await systems[0]!.run('paxosd members')).not.to.include('0.8.0');
-    const downgrade = `${SETUP} --upgrade /mnt/cache/release-0.8.0/*.deb`;
-    expect(await errorOf(systems[0]!, downgrade)).to.include('0.8.0 is older than');
+    expect(await systems[0]!.run('paxosd members')).not.to.include('1.1.0');
+    const downgrade = `${SETUP} --upgrade /mnt/cache/release-1.1.0/*.deb`;
+    expect(await errorOf(systems[0]!, downgrade)).to.include('1.1.0 is older than');
     await everywhere(systems, WAY_BACK);
   });
 

@@ -70,7 +70,6 @@ const EXAMPLES: readonly Example[] = [
     expected: [
       'keep: /var/lib/radicale/collections/',
       '[5232=http]',
-      'front-retry: reads',
       'EnvironmentFile=-/etc/absent',
       'run-environment',
       'SMTP',

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   bootWithProbe,
   conditionsAt,
@@ -99,6 +99,11 @@ function expectSameConditions(before: Conditions, after: Conditions, output: str
   for (const name of differences(before, after)) expect(points, where).to.match(new RegExp(`\\b${name}\\b`));
 }
 
+const SEEDED_ROWS = await fc.sample(fc.tuple(...CHOICES.map((lines) => fc.constantFrom(...lines))), {
+  seed: 1,
+  numRuns: SEEDED_UNITS,
+});
+
 describeSystems('a program after paxosd setup', () => {
   const site = useSite();
   let system: System;
@@ -135,8 +140,7 @@ describeSystems('a program after paxosd setup', () => {
 
   // The first units cover every line, whatever the seed selects.
   const covering = [0, 1, 2, 3].map((i) => CHOICES.map((lines) => lines[i % lines.length]));
-  const rows = fc.tuple(...CHOICES.map((lines) => fc.constantFrom(...lines)));
-  for (const [i, lines] of [...covering, ...fc.sample(rows, { seed: 1, numRuns: SEEDED_UNITS })].entries()) {
+  for (const [i, lines] of [...covering, ...SEEDED_ROWS].entries()) {
     it(`runs as it did with combination ${i + 1} of settings`, () => compare(lines.join('\n')));
   }
 
@@ -187,7 +191,7 @@ describeSystems('a program on a second machine', () => {
   const site = useSite();
   let first: System;
   let second: System;
-  const setUp = (): Promise<string> => first.run(`${SETUP} --all 2>&1`);
+  const setUp = (flags = ''): Promise<string> => first.run(`${SETUP} --all ${flags} 2>&1`);
 
   before(async () => {
     first = await bootWithProbe(site(), 1);
@@ -215,12 +219,14 @@ describeSystems('a program on a second machine', () => {
     it(`runs as it did with ${title}, also after a reboot`, async () => {
       const before = await install(settings);
       expect(before.variables).to.include({ SPACED: 'two words' });
-      const output = await setUp();
       const missing = REPORTED_AS_MISSING.find((path) => settings.includes(path));
-      if (missing === undefined) expect(output).not.to.include('WARNING:');
-      else expect(output.replaceAll(/\s+/g, ' ')).to.include('WARNING:').and.include(`${missing} is missing`);
+      if (missing !== undefined) {
+        const { stderr } = await first.attempt(`${SETUP} --all`);
+        expect(stderr.replaceAll(/\s+/g, ' ')).to.include(`${missing} is missing`);
+      }
+      const output = await setUp(missing === undefined ? '' : '--accept-different-files');
       for (const where of ['after the switchover', 'after the reboot']) {
-        await first.until('paxosd move-program 2');
+        await first.until('paxosd move-program 2 --config probe');
         await second.until('curl --fail 127.0.0.1:8001/primary');
         expectSameConditions(before, await conditionsAt(second, '127.0.0.1:18000'), output, where);
         if (where === 'after the switchover') await second.reboot();
@@ -228,10 +234,10 @@ describeSystems('a program on a second machine', () => {
     });
   }
 
-  it('is named in the plan if that lacks an optional file, or has another program', async () => {
+  it('is refused if that lacks an optional file, or has another program', async () => {
     await install('User=probe\nEnvironmentFile=-/etc/default/probe');
     await second.run("rm /etc/default/probe; echo '# Edited.' >> /opt/probe.py");
-    const { stderr } = await first.attempt(`setsid --wait ${SETUP.replace('--yes', '--all')}`);
+    const { stderr } = await first.attempt(`${SETUP} --all`);
     expect(stderr.replaceAll(/\s+/g, ' '))
       .to.match(/10\.0\.0\.2: .* \/opt\/probe.py has other contents, \/etc\/default\/probe is missing/)
       .and.include('Nothing was changed');

@@ -177,19 +177,18 @@ describeSystems('paxosd setup of a service', () => {
     const join = 'ssh root@10.0.0.1 paxosd setup probe --export | paxosd setup probe --import - --yes';
 
     it('asks for a decision, and reports a client that bypasses the proxy', async () => {
-      const interactive = `echo n | script --quiet --command "${SETUP.replace(' --yes', '')}" /dev/null`;
-      expect(await system.run(interactive)).to.match(/despite the warning.*was not confirmed/s);
-      const { code, stderr } = await system.attempt(SETUP);
-      expect(code, stderr).to.equal(0);
-      expect(stderr).to.include('WARNING: The program listens on 0.0.0.0:8000');
-      await system.until(status, 'The program listens on 0.0.0.0:8000');
+      expect(await errorOf(SETUP)).to.include('The program listens on 0.0.0.0:8000');
+      const blocked = `${SETUP} --program-port-blocked`;
+      const interactive = `echo n | script --quiet --command "${blocked.replace(' --yes', '')}" /dev/null`;
+      expect(await system.run(interactive)).to.include('was not confirmed');
+      await system.run(blocked);
       await second.run('curl --fail 10.0.0.1:8000/add');
       await system.until(status, 'Clients bypass the proxy');
     });
 
     it('returns with every acknowledged write, although the power fails during --undo', async () => {
       const undo = 'paxosd setup probe --undo --yes';
-      await system.run(SETUP);
+      await system.run(`${SETUP} --program-port-blocked`);
       await second.run(join);
       await second.write('/usr/local/bin/systemctl', ACKNOWLEDGED_WRITE);
       await system.write('/usr/local/bin/systemctl', UNACKNOWLEDGED_WRITE);
@@ -225,9 +224,9 @@ describeSystems('paxosd setup of a service', () => {
     }
 
     it('is not restored on the outdated files of a replica that has lost its data directory', async () => {
-      await system.run(SETUP);
+      await system.run(`${SETUP} --program-port-blocked`);
       await second.run(join);
-      await second.until('paxosd move-program 2');
+      await second.until('paxosd move-program 2 --config probe');
       await system.until(`grep -q '"replica"' ${DATA}/.paxosd/role.held`);
       for (const one of [system, second]) await one.run('systemctl stop paxosd@probe');
       await system.run('mv /var/lib/paxosd-probe /var/lib/paxosd-probe.old');

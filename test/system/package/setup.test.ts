@@ -70,7 +70,8 @@ describeSystems('paxosd setup under systemd', () => {
     await first.run(`rm ${INTERRUPTED_PROGRAMS}`);
     const output = await first.run(`echo y | script --quiet --return --command "${create()}" /dev/null`);
     expect(output).to.include(join().replace(' --yes', ''));
-    await first.run(`paxosd key client web --role write > web.client; ${CLIENT} put greeting hello`);
+    await first.run('paxosd key client web --role write > web.client');
+    expect(await errorOf(first, `${CLIENT} put greeting hello`)).to.include('waiting for a second machine');
   });
 
   it('does not apply other flags to an existing configuration', async () => {
@@ -85,6 +86,7 @@ describeSystems('paxosd setup under systemd', () => {
     await second.run(`${installApplication}\n${blockInput('udp')}`);
     expect(await errorOf(second, join())).to.include('No UDP datagram arrives from 10.0.0.1:7001');
     expect(await second.run(`nft flush ruleset\n${join()}`)).to.include('This machine is member 2');
+    await systems[0].run(`${CLIENT} put greeting hello`);
   });
 
   it('names a closed TCP port, with the installation in a file', async () => {
@@ -109,8 +111,8 @@ describeSystems('paxosd setup under systemd', () => {
 
   it('serves a port below 1024 from a directory outside /srv, and names a program that fails', async () => {
     const [first] = systems;
-    const web = `paxosd setup web --join 10.0.0.1:7002 --keep /var/lib/web --front 0.0.0.0:80=8000 --yes \\
-      --run 'python3 -m http.server 8000' --pre-start 'cp page /var/lib/web/page'`;
+    const web = `paxosd setup web --join 10.0.0.1:7002 --keep /var/lib/web --front 0.0.0.0:80=8000 --front-mode tcp --yes \\
+      --run 'python3 -m http.server --bind 127.0.0.1 8000' --pre-start 'cp page /var/lib/web/page'`;
     expect(await errorOf(first, web)).to.include("cannot stat 'page'");
     await first.run(`echo hello > /srv/web/page\n${web}\ntest -e /var/lib/web/page`);
     expect(await first.run('curl --fail 10.0.0.1/page')).to.equal('hello\n');

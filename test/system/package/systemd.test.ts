@@ -70,7 +70,7 @@ class Deployment {
     const [first, ...others] = this.systems;
     await this.#installProgram();
     await this.everywhere(guide('useradd'));
-    const config = guide('join:', 'yaml').replace(/^front-retry: .*\n/m, '');
+    const config = guide('join:', 'yaml');
     await first.write(CONFIG, config.replace(/^run: .*$/m, `run: ${RUN}`));
     await first.run(guide('--bootstrap'));
     for (const system of others) await system.run(guide('scp'));
@@ -230,16 +230,12 @@ describeSystems('an installation of 0.4.0 from npm', () => {
     const deployment = await Deployment.boot(site());
     await deployment.everywhere(INSTALL_0_4_0);
     await deployment.setUpByHand();
-    // The order is that of "Upgrading a replicated directory from 0.4.0" in docs/appendix/upgrade-notes.md.
     await deployment.notes.writeDuring(async () => {
       const primary = await deployment.primary();
       const replicas = deployment.systems.filter((system) => system !== primary);
       for (const system of [...replicas, primary]) await system.run(guide('npm uninstall'));
       await deployment.everywhere(`rm -r /opt/node /usr/local/bin/{node,npm}\n${INSTALL()}`);
-      await primary.run(`echo 'keep-adopt: true' >> ${CONFIG}`);
       for (const system of [primary, ...replicas]) await system.run('systemctl enable --now paxosd@notes');
-      await primary.until('journalctl --unit paxosd@notes', 'the replicas now have every write');
-      await primary.run(`sed -i /keep-adopt/d ${CONFIG}`);
       await deployment.healthy();
       await primary.reboot();
       await deployment.healthy();

@@ -98,15 +98,15 @@ describeSystems(
     }
 
     before(async () => {
-      await prepare('release-1.0.0');
-      const old = '/mnt/cache/release-1.0.0/*.deb';
+      await prepare('release-1.1.0');
+      const old = '/mnt/cache/release-1.1.0/*.deb';
       systems = await Promise.all([1, 2, 3].map((number) => bootServer(site(), number, old)));
       workstation = await Workstation.boot(site(), 5);
       notes = new Notes(site(), clientOf(systems));
       await systems[0]!.run(`mkdir /srv/notes/data; ${guide('paxosd setup notes --all').trim()} --yes`);
     });
 
-    it('is upgraded from release 1.0.0', async () => {
+    it('is upgraded from release 1.1.0', async () => {
       await notes.writeDuring(async () => {
         const command = `${SETUP} --upgrade ${PACKAGE}`;
         expect((await interrupt(command, 1)).text).to.include(`It has paxosd ${VERSION}.`);
@@ -208,9 +208,11 @@ describeSystems(
         printf 'Address=10.0.0.104/24\\n' >> /etc/systemd/network/10-site.network; networkctl reload`);
       await workstation.system.until('ssh 10.0.0.104 true');
       await notes.writeDuring(async () => {
-        const { code, text } = await finish(`${SETUP},db4 --replace 10.0.0.2=10.0.0.4`);
+        const replace = `${SETUP},db4 --replace 10.0.0.2=10.0.0.4`;
+        const refused = await workstation.run(`${replace} --yes`);
+        expect(refused.text.replaceAll(/\s+/g, ' ')).to.include('/srv/notes/notes.py has other contents');
+        const { code, text } = await finish(`${replace} --accept-different-files`);
         expect(code, text).to.equal(0);
-        expect(text).to.include('/srv/notes/notes.py has other contents');
       });
       await isHealthy();
     });

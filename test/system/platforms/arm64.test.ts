@@ -1,6 +1,6 @@
 import { mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { succeed } from '../package/systems/systems.js';
+import { CACHE, prepare, succeed } from '../package/systems/systems.js';
 import { deep } from '../../support/depth.js';
 import { PROJECT } from '../../support/project.js';
 import { lacks } from '../../support/skipping.js';
@@ -8,7 +8,7 @@ import { useTempDirectory } from '../../support/temp-directory.js';
 import { describeGuest } from './guest.js';
 import { capture, CAPTURE_SUMMARY, cluster, FAILOVER_SUMMARY, format, report } from './scripts.js';
 
-/** The guest is Debian 13, whose own Node.js runs the checkout and the tests. */
+/** The guest is Debian 13. */
 
 /** The path of an official Node.js release for arm64, which `npm run package` needs. */
 const ARCHIVE = process.env['NODE_ARM64_ARCHIVE'];
@@ -21,7 +21,10 @@ const INSTALL_DEB = `mkdir -p /var/lib/dpkg
 dpkg --install --force-depends --force-bad-path --force-unsafe-io packages/*_arm64.deb`;
 
 describeGuest('the checkout on arm64', 'arm64', (guest) => {
-  before(() => guest.install({}));
+  before(async () => {
+    await prepare('node-arm64');
+    await guest.install({ runtime: join(CACHE, 'node-arm64') });
+  });
 
   it('loses no acknowledged write in a failover, and passes the capture test', async () => {
     const output = await guest.run(`${format('ext4')}

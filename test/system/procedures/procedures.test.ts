@@ -18,7 +18,7 @@ import { EXPORT_AND_IMPORT } from './rows/export.js';
 import { FIRST_COPY, FIRST_COPY_WHILE_SERVING, NEW_CLUSTER } from './rows/first-copy.js';
 import { GROWTH, REPLACEMENT } from './rows/members.js';
 import { REMOVAL } from './rows/removal.js';
-import { MIGRATION, PATH_CHANGE, PATTERN_CHANGE, UPGRADE } from './rows/rolling-restarts.js';
+import { PATH_CHANGE, PATTERN_CHANGE, UPGRADE } from './rows/rolling-restarts.js';
 
 /** A test in another cell or file, by its path in `test` and its title. */
 interface OtherTest {
@@ -48,7 +48,7 @@ const SECOND_NEW_CLUSTER: OtherTest = {
 
 const UPGRADE_UNDER_LOAD: OtherTest = {
   file: 'system/faults/releases',
-  title: 'preserves all acknowledged writes under load, with a failover at each stage (--keep ./)',
+  title: 'preserves all acknowledged writes under load, with a failover at each stage',
 };
 
 const TABLE: Readonly<Record<string, Row>> = {
@@ -58,7 +58,6 @@ const TABLE: Readonly<Record<string, Row>> = {
   },
   'the first copy of a running program': { procedure: FIRST_COPY_WHILE_SERVING },
   "a new cluster on an earlier cluster's files": { procedure: NEW_CLUSTER },
-  'the migration from --keep FILE': { procedure: MIGRATION },
   'a change of the ignore patterns': { procedure: PATTERN_CHANGE },
   "a change of the directory's path": { procedure: PATH_CHANGE },
   'an export and an import': { procedure: EXPORT_AND_IMPORT },

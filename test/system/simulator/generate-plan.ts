@@ -113,7 +113,7 @@ function generateChanges(plan: Plan, longest_ms: number): Partial<Plan> {
   if (members !== undefined && plan.prehistory === 0) {
     return { ...members, actions: [...plan.actions, ...members.actions] };
   }
-  // A node that stays on the first release cannot follow a log with large values.
+  // A node that stays a basic member cannot follow a log with large values.
   if (clients.large_values !== undefined || snapshots === undefined) return {};
   return {
     actions: [...plan.actions, ...generateDowngrades(new Random(seed, 'going back'), nodes, duration_ms)],
@@ -121,7 +121,7 @@ function generateChanges(plan: Plan, longest_ms: number): Partial<Plan> {
 }
 
 /**
- * Generates upgrades and downgrades between the first release and the current one, concurrent with other
+ * Generates upgrades and downgrades between a basic and a full member, concurrent with other
  * faults.
  */
 function generateUpgrades(random: Random, { nodes, duration_ms, actions, clients }: Plan): Partial<Plan> {
@@ -135,7 +135,7 @@ function generateUpgrades(random: Random, { nodes, duration_ms, actions, clients
       random.chance(0.5) ? { kind: 'update', down_ms, at_ms } : { kind: 'go-back', node, down_ms, at_ms },
     );
   }
-  // Exercise a feature that the first release lacks.
+  // Exercise a feature that a basic member lacks.
   const large_values = clients.large_values ?? random.spread(0.01, 0.1);
   return {
     older: random.below(nodes),
@@ -144,7 +144,7 @@ function generateUpgrades(random: Random, { nodes, duration_ms, actions, clients
   };
 }
 
-/** Generates the downgrade of one node to the first release. */
+/** Generates the downgrade of one node to a basic member. */
 function generateDowngrades(random: Random, nodes: number, duration_ms: number): TimedAction[] {
   if (nodes < 3 || random.chance(0.8)) return [];
   // A node that is down or has compacted its log cannot be downgraded, so there are several attempts.

@@ -13,7 +13,7 @@ const HOW = ['stop', 'stop', 'kill', 'power'] as const;
 /** Generates restarts with another application version: rolling, partial, all at once, or of single nodes. */
 export function generateVersions(random: Random, plan: Plan): Partial<Plan> {
   const { has_app, nodes, older, strange_lists, duration_ms, actions } = plan;
-  // The first release does not support versions.
+  // A basic member does not support versions.
   const is_mixed = older !== undefined || actions.some(({ kind }) => kind === 'go-back');
   if (!has_app || is_mixed || strange_lists !== undefined || !random.chance(SHARE)) return {};
   const rules = generateRules(random);

@@ -212,7 +212,7 @@ export class Nemesis {
   }
 
   /**
-   * Downgrades a node to the first release, if that is both possible and interesting. That release refuses a
+   * Downgrades a node to a basic member, if that is both possible and interesting. That member refuses a
    * compacted journal or one with newer formats, and counts votes among the founding members. Before the
    * first configuration entry, a downgrade changes nothing.
    */
@@ -232,7 +232,7 @@ export class Nemesis {
       world.enter(() => {
         if (format !== undefined || !canDowngrade()) return;
         world.older = index;
-        world.counters.add('nodes that went back to the first release');
+        world.counters.add('nodes that went back to a basic member');
         node.crashFor(false, down_ms);
       }),
     );
@@ -255,13 +255,13 @@ export class Nemesis {
     });
   }
 
-  /** Upgrades the node that runs the first release. */
+  /** Upgrades the node that is a basic member. */
   update(down_ms: number): void {
     const { older, trace } = this.world;
     if (older === undefined) return;
     trace.note('act', 'update', older);
     this.world.older = undefined;
-    this.world.counters.add('nodes updated from the first release');
+    this.world.counters.add('nodes updated from a basic member');
     this.nodes[older]?.crashFor(false, down_ms);
   }
 

@@ -48,11 +48,12 @@ export class Operator {
     };
   }
 
-  /** Periodically skips entries that crash the application. */
+  /** Periodically accepts versions that respond differently, and skips entries that crash the application. */
   start(nodes: readonly Node[]): void {
     const { plan, schedule } = this.world;
-    if (plan.versions?.deadly_one_of === undefined) return;
+    if (plan.versions === undefined) return;
     schedule.after(this.#random.interval(POLL_INTERVAL_MS), () => {
+      this.#acceptDifferences(nodes);
       this.#skipPoisonEntry(nodes);
       this.start(nodes);
     });
@@ -62,16 +63,19 @@ export class Operator {
     const { world } = this;
     const leader = leaderOf(nodes.filter(({ incarnation }) => incarnation?.paused === false));
     const { versioned } = leader?.incarnation ?? {};
-    const advised = /paxosd skip (\d+)/.exec(versioned?.condition_inputs.app.condition?.text ?? '')?.[1];
-    if (leader === undefined || versioned === undefined || advised === undefined) return;
+    const advised = versioned?.failing_entry;
+    if (leader === undefined || versioned === undefined || advised === undefined || !advisesFix(leader)) {
+      return;
+    }
     world.stir();
-    void versioned.components.skips.skip(entryOf(Number(advised))).then((outcome) =>
+    void versioned.components.skips.skip(advised).then((outcome) =>
       world.enter(() => {
         world.trace.note('skip', leader.index, advised, JSON.stringify(outcome));
         if (typeof outcome === 'object' && 'entry' in outcome) this.acted_ms = world.schedule.now_ms;
         // After healing, a member that is down never returns.
         const is_lost = nodes.some(({ retired, refused }) => retired || refused);
-        if (typeof outcome === 'string' && world.calm && is_lost) this.#deployFix(nodes, this.#active);
+        if (typeof outcome !== 'string' || !world.calm) return;
+        if (is_lost || outcome.includes('--accept-loss')) this.#deployFix(nodes, this.#active);
       }),
     );
   }
@@ -133,6 +137,8 @@ export class Operator {
     const { schedule, trace } = this.world;
     const leader = leaderOf(nodes);
     const reason = leader?.incarnation?.versioned?.versions.condition?.text;
+    this.#acceptDifferences(nodes);
+    if (lacking_ms >= TIMEOUT_MS && leader !== undefined) this.#acceptLostState(leader);
     if (lacking_ms < TIMEOUT_MS || leader === undefined || reason === undefined) return;
     if (/crashes repeatedly .* Fix it$/.test(reason)) return this.#deployFix(nodes, leader.app_version);
     if (reason.includes('but cannot lead yet') && nodes.some(advisesReturn)) {
@@ -152,6 +158,31 @@ export class Operator {
     const remedies = this.#remediesIn(reason, leader, votersAmong(nodes));
     mustHold(remedies.length > 0, 'advice', () => `there is no remedy: ${reason}`);
     this.#random.pick(remedies)();
+  }
+
+  /** No other node returns after the healing, so only the last remedy of this message remains. */
+  #acceptLostState({ incarnation }: Node): void {
+    const { plan, schedule, counters, states } = this.world;
+    const { components } = incarnation?.versioned ?? {};
+    const command = components?.audits?.condition?.suggestion?.command;
+    if (components === undefined || command === undefined) return;
+    const is_exempt =
+      plan.audits === undefined || plan.audits.random_one_of !== undefined || states.has_lost_served_edit;
+    mustHold(is_exempt, '23 repair', () => `an edit needs the operator: ${command}`);
+    this.acted_ms = schedule.now_ms;
+    counters.add('operator accepted a lost state');
+    void components.rewrite(entryOf(Number(command.split(' ')[1])));
+  }
+
+  /** All differences between the versions of a plan are intended. */
+  #acceptDifferences(nodes: readonly Node[]): void {
+    const leader = leaderOf(nodes.filter(({ incarnation }) => incarnation?.paused === false));
+    for (const { incarnation } of nodes) {
+      const { version, versions } = incarnation?.versioned ?? {};
+      if (version === undefined || versions?.differences.awaitsAcceptance(version) !== true) continue;
+      this.world.counters.add('operator accepted a version');
+      leader?.incarnation?.versioned?.versions.accept(version);
+    }
   }
 
   /** Whether the fault model allows paxosd to wait for the operator. */
@@ -234,7 +265,7 @@ function whyUnnamed(leader: Node | undefined): string | undefined {
 }
 
 function advisesFix({ incarnation }: Node): boolean {
-  return incarnation?.versioned?.condition_inputs.app.condition?.text.includes('paxosd skip') === true;
+  return incarnation?.versioned?.condition_inputs.app.condition?.text.includes('roll it back') === true;
 }
 
 function advisesReturn({ incarnation }: Node): boolean {

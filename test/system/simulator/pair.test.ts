@@ -68,7 +68,7 @@ describe('simulator: two machines', function () {
   for (let seed = 1; seed <= (EVERY ? 50 : 1); seed++) {
     it(`is safe and recovers with seed ${seed}`, async () => {
       const { failure } = await simulate(generatePairPlan(seed));
-      expect(failure?.message, `npm run sim -- --pair --seed ${seed}`).to.equal(undefined);
+      expect(failure?.message, `npm run seeded -- simulator --pair --seed ${seed}`).to.equal(undefined);
     });
   }
 

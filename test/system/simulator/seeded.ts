@@ -15,6 +15,7 @@ import { generateUpgradePlan } from './generate-upgrades.js';
 import { generateLinksPlan } from './generate-links.js';
 import { generatePairPlan } from './generate-pair.js';
 import { generateDatabasePlan } from './generate-databases.js';
+import { generateAuditPlan } from './generate-audits.js';
 import { generateTokenPlan } from './generate-tokens.js';
 
 interface Options {
@@ -23,6 +24,7 @@ interface Options {
   readonly upgrades?: boolean;
   readonly databases?: boolean;
   readonly tokens?: boolean;
+  readonly audits?: boolean;
   readonly links?: boolean;
   readonly trace?: boolean;
   readonly plan?: string;
@@ -107,7 +109,11 @@ async function explain(result: RunResult, options: Options): Promise<Plan> {
   return small.plan;
 }
 
-function planOf(seed: number, { pair, attachments, upgrades, databases, links, tokens }: Options): Plan {
+function planOf(
+  seed: number,
+  { pair, attachments, upgrades, databases, links, tokens, audits }: Options,
+): Plan {
+  if (audits === true) return generateAuditPlan(seed);
   if (tokens === true) return generateTokenPlan(seed);
   if (links === true) return generateLinksPlan(seed);
   if (databases === true) return generateDatabasePlan(seed);
@@ -154,8 +160,8 @@ async function run(options: Options, seeds: SeedRun): Promise<void> {
     if (failure !== undefined) seeds.failures.push(`${options.plan}: ${failure}`);
   }
   printStatistics(results, counters, performance.now() - began_ms);
-  const { pair, attachments, upgrades, databases, links, tokens } = options;
-  if ((pair ?? attachments ?? upgrades ?? databases ?? links ?? tokens) === true) return;
+  const { pair, attachments, upgrades, databases, links, tokens, audits } = options;
+  if ((pair ?? attachments ?? upgrades ?? databases ?? links ?? tokens ?? audits) === true) return;
   seeds.failures.push(...unseen(counters, results.length).map((name) => `never seen: ${name}`));
 }
 
@@ -166,6 +172,7 @@ export const test: SeededTest<Options> = {
     new Option('--upgrades', 'simulate stops and application upgrades of a healthy cluster'),
     new Option('--databases', 'simulate procedures with an application that has its own database'),
     new Option('--tokens', 'simulate an application that commits its database on request'),
+    new Option('--audits', 'simulate edited, damaged and nondeterministic databases'),
     new Option('--links', 'simulate narrow, distant and lossy links, with the real transport'),
     new Option('--plan <file>', 'run a stored plan'),
     new Option('--store <file>', 'write the shrunk plan of a failing seed to a file'),

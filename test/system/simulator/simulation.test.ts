@@ -10,7 +10,7 @@ import { simulate, type RunResult } from './simulation.js';
 import { CALM_NETWORK, type Plan, type TimedAction } from './world/plan.js';
 import { urlOf } from '../../support/project.js';
 
-/** Short enough for many runs within seconds. `npm run sim` uses longer ones. */
+/** Short enough for many runs within seconds. `npm run seeded -- simulator` uses longer ones. */
 const LONGEST_MS = 8_000;
 
 /** Coverage is checked from ENOUGH_SEEDS runs on, so only with FAULTS=every. */
@@ -24,7 +24,7 @@ const LIGHT_LOAD = urlOf('test/system/simulator/loads/light.json');
 const SHRINKING_TRIES = 60;
 
 /**
- * On a failure, prints the end of the trace and the shrunk plan, and stores the plan for `npm run sim --
+ * On a failure, prints the end of the trace and the shrunk plan, and stores the plan for `npm run seeded -- simulator
  * --plan`.
  */
 async function expectClean(result: RunResult): Promise<void> {

@@ -130,6 +130,7 @@ class Simulation {
     this.#nodes = machines.map((_, i) => new Node(world, i));
     network.machines = this.#nodes;
     checker.nodes = this.#nodes;
+    world.states.nodes = this.#nodes;
     checker.older = () => world.older;
     checker.requires_name = plan.versions !== undefined && plan.versions.starts_unnamed !== true;
     if (plan.time?.pending_actions === true) checker.model.alarms = new Alarms();
@@ -227,6 +228,7 @@ class Simulation {
     for (const reader of this.#readers) reader.start();
     this.#nemesis.start();
     this.#world.step_fault?.start();
+    this.#world.states.start();
     this.#operator.start(this.#nodes);
     this.#world.links_checker?.start();
     await this.#advance(this.plan.duration_ms);
@@ -488,7 +490,7 @@ class Simulation {
       ({ index }) => this.#world.drafts?.processes.get(index)?.store.missing.length,
     );
     if (damaged !== undefined) return `node ${damaged.index} has not restored an attachment`;
-    const problem = this.#operator.lacks(majority);
+    const problem = this.#operator.lacks(majority) ?? this.#world.states.lacks(majority);
     if (problem !== undefined) return problem;
     const changing = leader?.learner.membership.members.find(
       ({ role, leaving }) => role === 'joining' || (role === 'voter' && leaving !== undefined),

@@ -137,7 +137,7 @@ describe('simulated applications whose commits the node chooses', function () {
       for (let seed = 1; seed <= MUTANT_SEEDS; seed++) {
         const { failure } = await withMutantAsync(mutant, () => simulate(PLANS[plan](seed)));
         if (failure === undefined) continue;
-        expect(failure.kind).to.be.oneOf(['7 applied', '16 time', '17 due', 'app']);
+        expect(failure.kind).to.be.oneOf(['7 applied', '16 time', '17 due', '23 false alarm', 'app']);
         return;
       }
       expect.fail('no seed has revealed it');

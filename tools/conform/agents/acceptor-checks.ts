@@ -1,6 +1,6 @@
 import { MAX_ROUND_JUMP } from '../../../src/core/types/limits.js';
 import { MessageType, type Greeting } from '../../../src/core/types/message.js';
-import { LOOPBACK } from '../harness/server.js';
+import { LOOPBACK } from '../harness/ports.js';
 import { isOnPath } from '../harness/subject.js';
 import { Violation, Inconclusive } from '../common/check.js';
 import { of } from '../common/wire.js';

@@ -4,8 +4,7 @@ import { MessageType, type Message } from '../../../src/core/types/message.js';
 import { ViolationMonitor } from '../harness/violation-monitor.js';
 import { makeDirectory, removeDirectory } from '../harness/directory.js';
 import { pause } from '../harness/inbox.js';
-import { freePorts } from '../harness/ports.js';
-import { LOOPBACK } from '../harness/server.js';
+import { freePorts, LOOPBACK } from '../harness/ports.js';
 import { fill, START_MS, Subject } from '../harness/subject.js';
 import { TestConnection } from '../harness/test-connection.js';
 import { Violation, Inconclusive } from '../common/check.js';
@@ -175,6 +174,14 @@ export class AgentHarness {
     return connection;
   }
 
+  /** Connects as an application. The agent is not reused, because it may wait for that application from now on. */
+  async connectApp(): Promise<Connection> {
+    this.keep = undefined;
+    const connection = await this.connect('app');
+    connection.send({ type: MessageType.ClientConnectRequest }, { type: MessageType.ClientApp });
+    return connection;
+  }
+
   /** Returns a client with a new session, or with `session` resumed. */
   async client(session = 0): Promise<Client> {
     const end_ms = performance.now() + this.timeout_ms;
@@ -198,9 +205,7 @@ export class AgentHarness {
    */
   async application(client: Client): Promise<Application> {
     await client.expectResponse('before');
-    const connection = await this.connect('app');
-    connection.send({ type: MessageType.ClientConnectRequest }, { type: MessageType.ClientApp });
-    const app = new Application(connection);
+    const app = new Application(await this.connectApp());
     const delivered = await app.delivered('before');
     if (delivered === undefined) {
       throw new Violation(

@@ -34,8 +34,7 @@ export const LEARNER_CHECKS: readonly AgentCheck[] = [
     needs: 'accept',
     run: withPeers(async ({ harness, one, entry, middle }) => {
       await follow(harness, one, middle);
-      const app = await harness.connect('app');
-      app.send({ type: MessageType.ClientConnectRequest }, { type: MessageType.ClientApp });
+      const app = await harness.connectApp();
       await acceptedBy(harness, one, entry, middle, CHOSEN);
       if ((await query(harness, entry)) === CHOSEN.value) {
         throw new Violation('the agent returned the value to a query');

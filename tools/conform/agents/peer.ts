@@ -9,7 +9,8 @@ import {
 } from '../../../src/core/types/message.js';
 import type { ViolationMonitor } from '../harness/violation-monitor.js';
 import { Inbox } from '../harness/inbox.js';
-import { Listener, LOOPBACK } from '../harness/server.js';
+import { LOOPBACK } from '../harness/ports.js';
+import { Listener } from '../harness/server.js';
 import { Violation } from '../common/check.js';
 import type { Transcript } from '../common/transcript.js';
 import { read, textOf, type OutgoingMessage } from '../common/wire.js';

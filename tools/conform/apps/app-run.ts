@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import {
   MessageType,
   type AppResponse,
@@ -88,6 +89,8 @@ export class AppRun {
    * undoes what earlier runs have left in its database.
    */
   initial_snapshot: string | undefined;
+  /** The token that the last snapshot contains, and the application's digest of it. */
+  readonly last_save: { token?: string; digest?: string | undefined } = {};
   /** The pending alarms and calls, keyed by value and by target and value. */
   readonly #pendingActions = new Map<string, ActionResult>();
 
@@ -140,6 +143,7 @@ export class AppRun {
         return this.#clientApps.put(message);
       case MessageType.AppResponse:
         this.#check(message);
+        if (message.save !== undefined) this.last_save.digest = message.digest;
         return this.#answers.put(message);
       default:
         throw new Violation(
@@ -294,7 +298,9 @@ export class AppRun {
 
   async #prepareSave(entry: number): Promise<void> {
     await this.#reset();
-    await this.commit(ANY_TOKEN, entry);
+    // A fingerprint can omit only a unique token.
+    this.last_save.token = randomUUID();
+    await this.commit(this.last_save.token, entry);
   }
 
   /**

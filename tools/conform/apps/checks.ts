@@ -2,6 +2,8 @@ import { pause } from '../harness/inbox.js';
 import { Violation, Inconclusive, Undeclared, type Check } from '../common/check.js';
 import type { AppRun } from './app-run.js';
 import { readSnapshot, saveSnapshot, type AppHarness } from './harness.js';
+import { compare, resume, SECOND_MS, split } from './runs.js';
+import { STATE_CHECKS } from './state-checks.js';
 import { unusualValues } from './unusual-values.js';
 
 type AppCheck = Check<AppHarness>;
@@ -49,9 +51,6 @@ async function readEach(app: AppRun, values: readonly string[], entry: number): 
   for (const value of values) responses.push(...(await app.deliver([value], [entry], { read: true })));
   return responses;
 }
-
-/** Long enough for a clock with one-second resolution to advance. */
-const SECOND_MS = 1_100;
 
 /** Startup and basic responses. */
 const BASICS: readonly AppCheck[] = [
@@ -161,20 +160,6 @@ const BASICS: readonly AppCheck[] = [
 async function runThrough(app: AppRun, values: readonly string[], silently = 0): Promise<string[]> {
   await app.deliver(values.slice(0, silently), entriesFrom(0, silently), { noset: true });
   return app.deliver(values.slice(silently), entriesFrom(silently, values.length - silently));
-}
-
-function compare(
-  values: readonly string[],
-  expected: readonly string[],
-  found: readonly string[],
-  why: string,
-): void {
-  const index = expected.findIndex((answer, i) => answer !== found[i]);
-  if (index < 0) return;
-  const [first, second] = [expected[index], found[index]].map((answer) => JSON.stringify(answer));
-  throw new Violation(
-    `the application responded to ${JSON.stringify(values[index])} with ${first}, but with ${second} ${why}`,
-  );
 }
 
 /** Determinism of the application's state. */
@@ -304,14 +289,17 @@ const ABILITIES: readonly AppCheck[] = [
       const expected = await first.deliver(rest, entries);
       await first.end();
       expectUnchanged(file, acknowledged);
+      if (acknowledged.length === 0) {
+        throw new Violation(
+          'the file is empty: close it before responding to `save`, and write one byte if there is no state',
+        );
+      }
 
       const second = await harness.start();
-      const hint =
-        acknowledged.length === 0 ? ' (the file is empty: close it before responding to `save`)' : '';
       const error = await second.state('load', file, half);
-      if (error !== '') throw new Violation(`the application failed to load its state: ${error}${hint}`);
+      if (error !== '') throw new Violation(`the application failed to load its state: ${error}`);
       second.no = no;
-      compare(rest, expected, await second.deliver(rest, entries), `after loading its snapshot${hint}`);
+      compare(rest, expected, await second.deliver(rest, entries), 'after loading its snapshot');
       await second.end();
 
       const third = await harness.start();
@@ -399,26 +387,6 @@ const ABILITIES: readonly AppCheck[] = [
 /** A save in the background races with the values, and may win. */
 const BACKGROUND_SAVE_ROUNDS = 4;
 
-/** The first half of the values, and then all of them, because a repeated request often reveals the state. */
-function split(values: readonly string[]): { readonly saved: string[]; readonly rest: string[] } {
-  const half = Math.floor(values.length / 2);
-  return { saved: values.slice(0, half), rest: [...values.slice(half), ...values.slice(0, half)] };
-}
-
-/** Starts the application after a crash, and checks that its database has the last committed token. */
-async function resume(harness: AppHarness, token: string, entry: number): Promise<AppRun> {
-  const app = await harness.start();
-  const found = app.features?.resume;
-  if (found !== token) {
-    throw new Violation(
-      `the application committed the token ${token}, but presented ${JSON.stringify(found)} after a crash. ` +
-        'Store the token in the transaction of the changes, and commit only on request',
-    );
-  }
-  await app.commit(token, entry);
-  return app;
-}
-
 /** Saves and commits that overlap other work. */
 const INTERRUPTIONS: readonly AppCheck[] = [
   {
@@ -480,4 +448,5 @@ export const APP_CHECKS: readonly AppCheck[] = [
   ...NON_LEADERS,
   ...ABILITIES,
   ...INTERRUPTIONS,
+  ...STATE_CHECKS,
 ];

@@ -2,7 +2,8 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ViolationMonitor } from '../harness/violation-monitor.js';
 import { makeDirectory, removeDirectory } from '../harness/directory.js';
-import { Listener, LOOPBACK } from '../harness/server.js';
+import { LOOPBACK } from '../harness/ports.js';
+import { Listener } from '../harness/server.js';
 import { fill, Subject } from '../harness/subject.js';
 import { TestConnection } from '../harness/test-connection.js';
 import { Violation } from '../common/check.js';
@@ -14,6 +15,10 @@ export interface AppOptions {
   /** Values that are valid for the application. Its responses to them are compared between runs. */
   readonly values: readonly string[];
   readonly timeout_ms: number;
+  /** Why the process must receive nothing, because it uses the files of a node. */
+  readonly whyFilesAreLive?: (pid: number, has_database: boolean) => Promise<string | undefined>;
+  /** Why its first process must receive nothing, because it starts with this entry or token. */
+  readonly whyDatabaseIsUsed?: (first: number, token?: string) => string | undefined;
 }
 
 /** What the harnesses of a suite have learnt about the application. */
@@ -79,10 +84,20 @@ export class AppHarness {
     current.appRun = new AppRun(subject, this.violations, welcome, this.#options.timeout_ms);
     this.#runs.push(current.appRun);
     const appRun = await current.appRun.started();
+    const conflict = await this.#whyUntestable(appRun, subject.pid);
+    if (conflict !== undefined) throw new Violation(`not tested: ${conflict}`);
     this.#initial.commits = appRun.commits;
     if (appRun.commits) await this.#prepareDatabase(appRun);
     else this.#release();
     return appRun;
+  }
+
+  async #whyUntestable({ commits, features }: AppRun, pid: number | undefined): Promise<string | undefined> {
+    const { whyFilesAreLive, whyDatabaseIsUsed } = this.#options;
+    const { entry: first = 0, resume: token } = features ?? {};
+    const live = pid === undefined ? undefined : await whyFilesAreLive?.(pid, commits || first > 0);
+    // Later runs find what the earlier checks have written.
+    return live ?? (this.#initial.commits === undefined ? whyDatabaseIsUsed?.(first, token) : undefined);
   }
 
   /** A database outlives its process, but each run must begin with the same state. */

@@ -8,7 +8,8 @@ import {
 } from '../../../src/core/types/message.js';
 import { textOf } from '../../../src/core/types/value.js';
 import type { ViolationMonitor } from '../harness/violation-monitor.js';
-import { Listener, LOOPBACK } from '../harness/server.js';
+import { LOOPBACK } from '../harness/ports.js';
+import { Listener } from '../harness/server.js';
 import { TestConnection } from '../harness/test-connection.js';
 import { Violation } from '../common/check.js';
 import type { Transcript } from '../common/transcript.js';

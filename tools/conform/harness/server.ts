@@ -1,7 +1,6 @@
 import { once } from 'node:events';
 import { createServer, type Server, type Socket } from 'node:net';
-
-export const LOOPBACK = '127.0.0.1';
+import { freePorts, LOOPBACK } from './ports.js';
 
 /** A loopback TCP listener that can be stopped together with all its connections. */
 export class Listener {
@@ -17,11 +16,13 @@ export class Listener {
     this.#serve();
   }
 
-  /** `port` 0 selects any free port. */
-  static async open(take: (socket: Socket) => void, port = 0): Promise<Listener> {
-    const server = await listen(port);
-    const address = server.address();
-    return new Listener(server, typeof address === 'object' ? (address?.port ?? port) : port, take);
+  /**
+   * The default port is not an ephemeral one. The kernel would assign that of a stopped listener to the next, and
+   * the program of one check would then reconnect to the mock node of another.
+   */
+  static async open(take: (socket: Socket) => void, given_port?: number): Promise<Listener> {
+    const [port = 0] = given_port === undefined ? await freePorts(1) : [given_port];
+    return new Listener(await listen(port), port, take);
   }
 
   #serve(): void {

@@ -7,7 +7,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 
 	"paxosd/internal/text"
@@ -136,8 +138,9 @@ func (s *Store) Save(path string) error {
 	}
 	defer file.Close()
 	lines := bufio.NewWriter(file)
-	for key, value := range s.values {
-		fmt.Fprintf(lines, "[%s,%s]\n", text.Quote(key), text.Quote(value))
+	// The keys are sorted, because the nodes compare the bytes of their snapshots.
+	for _, key := range slices.Sorted(maps.Keys(s.values)) {
+		fmt.Fprintf(lines, "[%s,%s]\n", text.Quote(key), text.Quote(s.values[key]))
 	}
 	if err := lines.Flush(); err != nil {
 		return err

@@ -8,7 +8,9 @@ use std::thread;
 use std::time::{Duration, UNIX_EPOCH};
 
 use paxosd::json::{quote, scan};
-use paxosd::{Answer, App, AppError, AppRequest, Client, Error, News, Options, Session, TimedRequest, Watch, run_app};
+use paxosd::{
+    Answer, App, AppError, AppRequest, Client, Error, Options, Session, TimedRequest, Watch, WatchEvent, run_app,
+};
 
 type Outcome = Result<Answer, Error>;
 
@@ -97,7 +99,7 @@ fn watch(name: &str, watch: Watch) {
     thread::spawn(move || {
         for news in watch {
             match news {
-                Ok(News { value, entry }) => {
+                Ok(WatchEvent { value, entry }) => {
                     print(&format!("{{\"call\":{call},\"news\":{},\"entry\":{entry}}}", quote(&value)));
                 }
                 Err(error) => print_error(&call, &error),

@@ -113,7 +113,10 @@ fn after(text: &[u16], sign: u8) -> Option<&[u16]> {
 /// Writes a snapshot with one key per line.
 fn save(store: &Store, path: &Path) -> io::Result<()> {
     let mut file = BufWriter::new(File::create(path)?);
-    for (key, value) in store {
+    // The keys are sorted, because the nodes compare the bytes of their snapshots.
+    let mut pairs: Vec<_> = store.iter().collect();
+    pairs.sort_unstable_by_key(|&(key, _)| key);
+    for (key, value) in pairs {
         writeln!(file, "[{},{value}]", quote_units(key))?;
     }
     file.flush()

@@ -64,8 +64,8 @@ export interface ComparisonOptions {
   readonly check: Pick<ResponseCheck, 'difference' | 'verdict' | 'clear'>;
   /** The response digest file. The leader's digests are authoritative. */
   readonly record: Pick<ResponseDigests, 'end' | 'set' | 'cut'>;
-  /** Returns the entry of the newest snapshot. */
-  readonly newestSnapshotEntry: () => Entry;
+  /** Returns the entry of the newest snapshot. Undefined if `Repair` chooses the state that replaces a wrong one. */
+  readonly newestSnapshotEntry: (() => Entry) | undefined;
   /** See `Consumer`. */
   readonly verifies_entries: boolean;
   readonly time: Pick<Time, 'atNextTick'>;
@@ -218,15 +218,14 @@ export class Comparison {
   }
 
   /**
-   * Tries to recover from a `changed` verdict. The local program is correct if the leader now gives the same
+   * Tries to recover from a final verdict. The local program is correct if the leader now gives the same
    * response; otherwise it can restart from a snapshot taken after the divergence.
    */
   async #recheck(leader: AgentIndex, { entry, digest }: Difference): Promise<boolean> {
     const { app, check, record, newestSnapshotEntry } = this.#options;
-    if (check.verdict === 'nondeterministic') return false;
     const [theirs = 0] = await this.#query(leader, entry, 1);
     const is_matching = theirs === digest;
-    const state = newestSnapshotEntry();
+    const state = newestSnapshotEntry?.() ?? entryOf(0);
     const is_past = state > Math.max(entry, this.#tried_state);
     if (check.difference?.entry !== entry || !(is_matching || is_past)) return false;
     if (is_matching) record.cut(entry);

@@ -7,8 +7,8 @@ import type { ResponseCheck, Difference, Verdict } from './response-check.js';
 export interface DivergenceHandlerOptions {
   readonly check: ResponseCheck;
   readonly driver: { dispatch(event: Event): void };
-  /** Whether this node leads. */
-  readonly leads: () => boolean;
+  /** Whether an audit has put the application's state in doubt. */
+  readonly hasFinding: () => boolean;
   /** The connected application has processed all entries below this one. */
   readonly done: () => Entry | undefined;
   /** The local application version, if known. */
@@ -16,33 +16,23 @@ export interface DivergenceHandlerOptions {
   /** Restarts the application. */
   readonly reload: () => void;
   /** Called at each divergence, after which the application's state must not be used again. */
-  readonly onDiverged?: () => void;
-  /** Called when the program is known to differ from the one that served the clients. */
-  readonly onChanged: () => void;
+  readonly onDiverged: () => void;
   readonly log: Log;
 }
 
 /**
- * Handles an application whose responses differ from those that clients received. It is sent no reads, and if
- * it is a changed program, none of its responses are forwarded (spec.md, "Response digests").
+ * Tells the core whether the active version may serve clients. It may not while a response differs from the one that
+ * clients received, or its state is in doubt (spec.md, "Response digests").
  */
 export class DivergenceHandler {
   readonly #options: DivergenceHandlerOptions;
-  /** Whether the connected application supports reads; undefined if none is connected. */
-  #reads: boolean | undefined;
-  /** The entry from which it started. */
-  #state: Entry | undefined;
-  /** Whether the core currently regards the application as usable. */
-  #is_offered = true;
+  /** The connected application: whether it supports reads, and the entry from which it started. */
+  #run: { readonly reads: boolean; readonly state: Entry } | undefined;
+  /** The core's `is_doubted`. */
+  #is_doubted = false;
 
   constructor(options: DivergenceHandlerOptions) {
     this.#options = options;
-  }
-
-  /** The entry at which the application diverged, once it is known to be a changed program. */
-  get changed_at(): Entry | undefined {
-    const { verdict, difference } = this.#options.check;
-    return verdict === 'changed' ? difference?.entry : undefined;
   }
 
   /**
@@ -51,41 +41,43 @@ export class DivergenceHandler {
    */
   attached(first: Entry, reads: boolean, state: Entry): void {
     this.#options.check.begin(first);
-    this.#reads = reads;
-    this.#state = state;
+    this.#run = { reads, state };
+    this.#updateDoubt();
     this.#offer(first);
   }
 
   detached(): void {
-    this.#reads = undefined;
-    // The core assumes that the next run is usable.
-    this.#is_offered = true;
+    this.#run = undefined;
   }
 
-  /**
-   * Call when this node gains or loses leadership. A leader must use its application even if it is
-   * nondeterministic.
-   */
+  /** Call when `hasFinding` or the check may have changed. */
   reassess(): void {
-    if (this.#reads !== undefined && this.#is_trusted !== this.#is_offered) this.#offer(this.#options.done());
+    if (this.#updateDoubt()) this.#offer(this.#options.done());
   }
 
-  get #is_trusted(): boolean {
-    const { check, leads } = this.#options;
-    return check.may_answer && (check.difference === undefined || leads());
+  /** Call when the log has voided the responses with which the application was compared. */
+  forget(): void {
+    this.#options.check.reset();
+  }
+
+  /** Returns whether the doubt has begun or ended. */
+  #updateDoubt(): boolean {
+    const { check, hasFinding, driver } = this.#options;
+    const is_suppressed = this.#run !== undefined && !check.may_answer;
+    const is_doubted = is_suppressed || check.difference !== undefined || hasFinding();
+    if (is_doubted === this.#is_doubted) return false;
+    this.#is_doubted = is_doubted;
+    driver.dispatch({ type: 'app-doubted', is_doubted });
+    return true;
   }
 
   #offer(first: Entry | undefined): void {
-    if (first === undefined) return;
+    if (first === undefined || this.#run === undefined) return;
     const { driver, version } = this.#options;
-    const is_trusted = this.#is_trusted;
-    const reads = this.#reads === true && is_trusted;
-    const state = this.#state ?? first;
-    const suspended = this.#reads === true && !is_trusted && { reads_suspended: true };
+    const { state } = this.#run;
+    const reads = this.#run.reads && !this.#is_doubted;
+    const suspended = this.#run.reads && this.#is_doubted && { reads_suspended: true };
     driver.dispatch({ type: 'app-attached', first, reads, ...suspended, version: version(), state });
-    // Reporting it as busy makes other nodes preferable as leader.
-    if (is_trusted !== this.#is_offered) driver.dispatch({ type: 'app-busy', busy: !is_trusted });
-    this.#is_offered = is_trusted;
   }
 
   /**
@@ -95,45 +87,47 @@ export class DivergenceHandler {
   passes(entry: Entry, answer: Value | undefined, actions_digest = 0): boolean {
     const { check } = this.#options;
     this.#conclude(check.verify(entry, answer, actions_digest));
-    // This run has matched at the entry where the previous one diverged.
-    if (!this.#is_offered && check.difference === undefined) this.reassess();
+    // This run may have matched at the entry where the previous one diverged. The core has yet to receive this response.
+    if (this.#is_doubted && this.#updateDoubt()) this.#offer(entry);
     return check.may_answer;
   }
 
-  /** Reports a response that differs from the leader's. */
+  /** Reports a response that differs from the leader's. The core has cached it, and must forget it. */
   differ(difference: Difference): void {
-    this.#conclude(this.#options.check.differ(difference));
+    const { check, driver } = this.#options;
+    const verdict = check.differ(difference);
+    this.#conclude(verdict);
+    if (verdict !== undefined) {
+      driver.dispatch({ type: 'app-doubted', is_doubted: true, from: difference.entry });
+    }
   }
 
   #conclude(verdict: Verdict | undefined): void {
-    const { check, driver, reload, log, onChanged } = this.#options;
+    const { check, reload, log, onDiverged } = this.#options;
     const { difference } = check;
     if (verdict === undefined || difference === undefined) return;
     const { entry, answer } = difference;
     const what = `the application diverged at entry ${entry}: its response differs from the one that clients received`;
     const details = { entry, answer };
-    this.#options.onDiverged?.();
     this.reassess();
+    onDiverged();
     switch (verdict) {
       case 'suspected':
         log('warn', 'app-diverged', `${what}; restarting it to check whether this is reproducible`, details);
         // Deferred, because the caller is still processing the response.
         return queueMicrotask(reload);
       case 'nondeterministic':
-        log(
+        return log(
           'error',
           'app-diverged',
-          `${what}. The application is nondeterministic, so snapshots are disabled on this node`,
+          `${what}. It is nondeterministic, so it serves no client`,
           details,
         );
-        return;
       case 'changed': {
-        const advice =
-          'The program or a dependency has changed, so it will not serve clients under this version. ' +
-          'Complete the rollout on the other nodes, or restore the previous program';
-        log('error', 'app-changed', `${what}. ${advice}`, details);
-        queueMicrotask(onChanged);
-        driver.dispatch({ type: 'app-failed', reason: what });
+        const causes =
+          "Either the leader's data was changed outside a request, or the program or the machine differs. " +
+          'Give a changed program a new --app-version';
+        return log('error', 'app-changed', `${what}, also after a restart. ${causes}`, details);
       }
     }
   }

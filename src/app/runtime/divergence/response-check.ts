@@ -5,13 +5,15 @@
  * difference has one of two causes, which a second run distinguishes:
  *
  *     first difference                  suspected           the application is restarted
- *     the same difference again         changed             it is another program, and must not serve
- *     another difference                nondeterministic    it never offered that guarantee, and may continue
+ *     the same difference again         changed             its result follows from the log, and the other may not
+ *     another difference                nondeterministic    no run can reproduce what clients received
+ *
+ * `Repair` then decides how the node returns to service.
  *
  * Invariants:
  *
  * - Once a run has diverged, none of its later responses is forwarded, because they depend on the incorrect
- *   state. Only a nondeterministic application is exempt.
+ *   state.
  * - An entry without a recorded digest is never a difference.
  * - The number of restarts is bounded: after `MAX_SUSPICIONS`, the application counts as nondeterministic.
  */
@@ -45,7 +47,7 @@ export function differenceAt(entry: Entry, answer: Value, actions_digest = 0): D
 /**
  * The diagnosis after a divergence.
  * - `suspected`: the application is restarted to see whether the response repeats.
- * - `changed`: it repeated, so this is a different program from the one that served the clients.
+ * - `changed`: it repeated, so the program, the machine or the state that served the clients was different.
  * - `nondeterministic`: the response differed again, so the application is nondeterministic.
  */
 export type Verdict = 'suspected' | 'changed' | 'nondeterministic';
@@ -71,6 +73,11 @@ export class ResponseCheck {
     return this.#verdict;
   }
 
+  /** Whether a restart has not resolved the difference. */
+  get is_final(): boolean {
+    return this.#verdict === 'changed' || this.#verdict === 'nondeterministic';
+  }
+
   /** Whether the responses of this run may be forwarded. */
   get may_answer(): boolean {
     return !this.#is_suppressed;
@@ -80,7 +87,7 @@ export class ResponseCheck {
   begin(first: Entry): void {
     // The run starts from a snapshot taken after the divergence.
     if (this.#difference !== undefined && this.#difference.entry < first) this.clear();
-    this.#is_suppressed = this.#verdict === 'changed';
+    this.#is_suppressed = this.is_final;
   }
 
   /**
@@ -88,9 +95,7 @@ export class ResponseCheck {
    * there is a new one.
    */
   verify(entry: Entry, answer: Value | undefined, actions_digest = 0): Verdict | undefined {
-    if (entry >= this.sent_responses.end || this.#is_suppressed || this.#verdict === 'nondeterministic') {
-      return undefined;
-    }
+    if (entry >= this.sent_responses.end || this.#is_suppressed) return undefined;
     // A digest of 0 means that there is nothing to compare.
     const sent_digest = this.sent_responses.get(entry);
     const digest = sent_digest === 0 || answer === undefined ? 0 : digestOf(answer, actions_digest);
@@ -105,7 +110,7 @@ export class ResponseCheck {
   /** Records a divergent response. Returns the verdict if there is a new one. */
   differ(difference: Difference): Verdict | undefined {
     const before = this.#difference;
-    if (this.#verdict === 'nondeterministic' || this.#is_suppressed) return undefined;
+    if (this.#is_suppressed) return undefined;
     this.#difference = difference;
     if (before?.entry === difference.entry && before.digest === difference.digest) this.#verdict = 'changed';
     else if (before !== undefined || this.#suspicions === MAX_SUSPICIONS) this.#verdict = 'nondeterministic';
@@ -113,11 +118,11 @@ export class ResponseCheck {
       this.#suspicions++;
       this.#verdict = 'suspected';
     }
-    this.#is_suppressed = this.#verdict !== 'nondeterministic';
+    this.#is_suppressed = true;
     return this.#verdict;
   }
 
-  /** Call when the application continues under another version, for which past suspicions do not count. */
+  /** Call when past suspicions no longer count, as under another version. */
   reset(): void {
     this.clear();
     this.#suspicions = 0;

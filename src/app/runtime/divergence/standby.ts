@@ -38,11 +38,13 @@ export interface Comparisons {
   readonly first?: Divergence;
 }
 
-/** Statistics for display only; no decision depends on them. */
+/** The totals of all runs. */
 interface Seen {
   compared: number;
   different: number;
   first: Divergence | undefined;
+  /** The entry of the latest difference. */
+  last?: Entry;
   /** No entry at or after this one has been counted. */
   end: Entry;
 }
@@ -110,6 +112,11 @@ export class Standby {
     return { compared, different, ...(first && { first }) };
   }
 
+  /** Whether a response to this entry or a later one has differed since the last `forget`. */
+  differsFrom(entry: number): boolean {
+    return (this.#seen.last ?? -1) >= entry;
+  }
+
   /** The current run; undefined if no standby is connected. */
   get run(): (Comparisons & Pick<StandbyRun, 'state' | 'reads' | 'answers' | 'first_answered'>) | undefined {
     return this.#run;
@@ -174,6 +181,7 @@ export class Standby {
     if (difference === undefined) return;
     seen.different++;
     seen.first ??= difference;
+    seen.last = entry;
   }
 
   /** The first entry of this run whose response has no digest to be compared with. */
@@ -229,7 +237,10 @@ function count(n: number): string {
   return count_format.format(n);
 }
 
-/** Describes how the responses of version `own` compare with those of the active version. */
+/**
+ * Describes how the responses of version `own` compare with those of the active version. `withoutQuotedValues`
+ * depends on the wording.
+ */
 export function describe({ compared, different, first }: Comparisons, active_version = '', own = ''): string {
   const matching = `matches ${count(compared - different)} of ${count(compared)} responses`;
   if (first === undefined) return matching;

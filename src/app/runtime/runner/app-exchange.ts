@@ -94,7 +94,7 @@ export class AppExchange {
         () => true,
         () => false,
       ));
-    // As root, copyFile of Node.js 24 would leave the application as the owner.
+    // As root, copyFile would leave the application as the owner.
     if (!is_moved) await pipeline(createReadStream(offered), createWriteStream(file));
     await chmod(file, FILE_MODE);
   }

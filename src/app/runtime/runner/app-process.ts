@@ -18,7 +18,7 @@
 import type { AppRead } from '../../../core/types/effect.js';
 import type { Entry, ReadTicket } from '../../../core/types/ids.js';
 import type { InvalidResponse } from '../../../core/types/invalid-response.js';
-import type { PendingAction } from '../../../core/types/pending-action.js';
+import type { SaveResult } from '../../../snapshots/save-result.js';
 import { STOP_GRACE_MS } from '../../../process/supervised-process.js';
 import type { CommandOptions } from '../../../process/app-command.js';
 import {
@@ -157,6 +157,7 @@ export interface AppProcessOptions {
   readonly source: AppSource;
   /** Chooses the snapshot to load, if the application supports snapshots. Called for each run. */
   readonly chooseState?: AppRunOptions['chooseState'];
+  readonly admitFiles?: AppRunOptions['admitFiles'];
   readonly resume?: AppRunOptions['resume'];
   readonly beforeStart?: AppRunOptions['beforeStart'];
   /** Detects changes of the program files during startup. */
@@ -314,7 +315,7 @@ export class AppProcess {
    * Saves the state after all entries below `entry`. Resolves to the alarms and calls pending at that point;
    * rejects on failure.
    */
-  save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
+  save(entry: Entry, file: string): Promise<SaveResult> {
     const saved = this.#run?.save(entry, file);
     this.#is_saving = saved !== undefined;
     saved?.then(
@@ -386,6 +387,7 @@ export class AppProcess {
       openListener,
       source,
       chooseState,
+      admitFiles: this.#options.admitFiles,
       resume: this.#options.resume,
       beforeStart,
       suspects: this.#suspects,
@@ -560,7 +562,7 @@ export class AppProcess {
     if (this.#crashes < CRASH_LOOP_THRESHOLD) return;
     const {
       crash_advice = 'Wait for the snapshot before that entry, if the application takes snapshots. ' +
-        `Then restart all nodes with a version that handles that request, or skip the entry: paxosd skip ${entry}`,
+        'Then restart all nodes with a version that handles that entry, or follow the advice in "paxosd status"',
     } = this.#consumer;
     const advice =
       this.#options.isStandby?.() === true

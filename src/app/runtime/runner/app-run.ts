@@ -16,11 +16,12 @@
  * - `wait` names every step for which the node waits, so that `StepWatch` can limit it.
  * - After `end`, no response is passed on.
  */
+import { describeError } from '../../../common/errors.js';
 import type { Address } from '../../../core/types/address.js';
 import type { AppRead } from '../../../core/types/effect.js';
 import type { Entry } from '../../../core/types/ids.js';
 import { MessageType } from '../../../core/types/message.js';
-import type { PendingAction } from '../../../core/types/pending-action.js';
+import type { SaveResult } from '../../../snapshots/save-result.js';
 import { SupervisedProcess } from '../../../process/supervised-process.js';
 import { AppPipes } from '../../../process/app-pipes.js';
 import {
@@ -171,6 +172,7 @@ export interface AppRunOptions {
   readonly source: AppSource;
   /** Chooses the snapshot to load, if any. Called when an application that supports them requests the log. */
   readonly chooseState?: ((first: Entry) => Promise<LoadFile | undefined>) | undefined;
+  readonly admitFiles?: LogReadersOptions['admitFiles'];
   /** Replaces `chooseState` for an application that presents a token. */
   readonly resume?: LogReadersOptions['resume'];
   /** Awaited after the scan of the program's files. If it rejects, the process is not started. */
@@ -230,7 +232,7 @@ export class AppRun {
         options.callbacks.onProblem(problem);
       },
     };
-    const { chooseState, resume } = options;
+    const { chooseState, admitFiles, resume } = options;
     this.#readers = new LogReaders({
       source: options.source,
       mayRegister: () => !this.#ending,
@@ -238,6 +240,7 @@ export class AppRun {
       subject: options.subject,
       hang_ms: options.timing.hang_ms,
       state: chooseState && ((first) => this.#choose(() => chooseState(first))),
+      admitFiles: admitFiles && ((first) => this.#choose(() => admitFiles(first))),
       resume: resume && ((token, has_time) => this.#choose(() => resume(token, has_time))),
       // Wait for the version scan, because this may not be the active version.
       until: () => options.watch?.scanning ?? options.admit?.(),
@@ -290,7 +293,7 @@ export class AppRun {
    * Saves the state after all entries below `entry`. Resolves to the alarms and calls pending at that point;
    * rejects on failure.
    */
-  save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
+  save(entry: Entry, file: string): Promise<SaveResult> {
     return this.#readers.save(entry, file);
   }
 
@@ -335,7 +338,7 @@ export class AppRun {
       callbacks.onProblem({ kind: 'not-started', text: checked.text });
       this.#onGone(`cannot be run: ${checked.text}`);
     } catch (error) {
-      const text = `${failure}: ${error instanceof Error ? error.message : String(error)}`;
+      const text = `${failure}: ${describeError(error)}`;
       callbacks.onProblem({ kind: 'not-started', text: `${this.#options.subject} ${text}` });
       this.#onGone(text);
     }
@@ -465,7 +468,7 @@ export class AppRun {
     try {
       await this.#listener?.close(LISTENER_GRACE_MS);
     } catch (error) {
-      const text = `cannot close the application's listener: ${error instanceof Error ? error.message : String(error)}`;
+      const text = `cannot close the application's listener: ${describeError(error)}`;
       this.#options.log('warn', 'app-listener', text);
     }
     const step = this.#is_damaged ? undefined : this.#last_step;

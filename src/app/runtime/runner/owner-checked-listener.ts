@@ -2,7 +2,7 @@ import type { ConnectionId } from '../../../core/types/ids.js';
 import type { ClientConnection, ConnectionHandlers } from '../../../net/clients/client-connection.js';
 import type { Log } from '../../../common/logging.js';
 import { openAppListener, type AppListener, type OpenAppListener } from './app-run.js';
-import { ownerOf, userNumber } from '../../../process/owner.js';
+import { ANY_USER, ownerOf, userNumber } from '../../../process/owner.js';
 
 /** Always allowed, because root can do anything on this machine anyway. */
 const ROOT = 0;
@@ -13,6 +13,7 @@ const ROOT = 0;
  * connection's owner is known.
  */
 export function openOwnerCheckedListener(app_user?: string, find: typeof ownerOf = ownerOf): OpenAppListener {
+  if (app_user === ANY_USER) return openAppListener;
   return async (handlers, log) => {
     const own = app_user === undefined ? undefined : await userNumber(app_user);
     const users = [ROOT, process.getuid?.(), own];
@@ -63,15 +64,11 @@ class OwnerCheck {
 
   async #check(connection: ClientConnection): Promise<void> {
     const port = Number(/:(\d+)$/.exec(connection.remote)?.[1]);
-    const refusal = await this.whyNot(port).catch((error: unknown) => {
-      // Accept the connection: an unverified application is preferable to none.
-      this.log(
-        'warn',
-        'foreign-app',
-        `cannot determine the owner of the application's process: ${String(error)}`,
-      );
-      return undefined;
-    });
+    const refusal = await this.whyNot(port).catch(
+      (error: unknown) =>
+        `cannot determine the owner of the process: ${String(error)}. ` +
+        `If every local user is trusted, start the node with --app-user ${ANY_USER}`,
+    );
     const waiting = this.#waiting.get(connection.id);
     if (waiting === undefined) return;
     if (refusal !== undefined) {

@@ -1,3 +1,4 @@
+import { describeError } from '../../../common/errors.js';
 import type { Log } from '../../../common/logging.js';
 import { AppVersions, type AppVersion } from './app-version.js';
 import type { CommandOptions } from '../../../process/app-command.js';
@@ -186,7 +187,7 @@ export class VersionWatch {
       return found;
     } catch (error) {
       // The application still runs, without a version.
-      const text = `cannot determine the application version: ${error instanceof Error ? error.message : String(error)}`;
+      const text = `cannot determine the application version: ${describeError(error)}`;
       this.#options.log('warn', 'app-version', text);
       return undefined;
     }

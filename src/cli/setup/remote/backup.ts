@@ -95,7 +95,7 @@ export async function addBackup(
   const summary = `Back up continuously to ${url}, ${how}, and then test a restore. ${key_text}`;
   const has_no_backup = nodes.some(({ values }) => !values.has('backup-to') && !values.has('witness'));
   const way_back = has_no_backup
-    ? `Run ${machines.setupCommand('--unset', 'backup-to', '--unset', 'backup-key')}.`
+    ? `Run ${machines.setupCommand('--unset', 'backup-to', '--unset', 'backup-key', '--set', 'backup-off=true')}.`
     : 'Repeat this command with the earlier URL and access key. Revoke no access key until one of the two has succeeded.';
   await rollOut(machines, nodes, { operation, summary, updates, way_back }, options);
   await verify(nodes, url, options.timeout_ms);
@@ -245,6 +245,8 @@ async function filesFor(
   }
   const files = wanted.filter(({ before, after }) => before !== after);
   const edits = new Map([['backup-key', encryption === undefined ? [] : [encryption.path]]]);
+  edits.set('backup-off', []);
+  if (encryption !== undefined) edits.set('backup-unencrypted', []);
   if (!backsUpTo(node, url)) edits.set('backup-to', [url]);
   return [...files, ...(await editedConfig(node, edits))];
 }

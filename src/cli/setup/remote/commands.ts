@@ -8,6 +8,7 @@ import { CONFIG_DIRECTORY, configsIn } from '../../config/default-config.js';
 import { print } from '../../terminal/print.js';
 import { nameFor } from '../first-machine.js';
 import { addBackup, parseBackupRequest } from './backup.js';
+import type { ImportOptions } from './create.js';
 import { parseLogin, type Login } from './logins.js';
 import type { Machines } from './machines.js';
 import { removeCluster } from './removal.js';
@@ -15,6 +16,7 @@ import { parseReplacement, replaceMachine } from './replacement.js';
 import { hasApplication, rollOut, type RunOptions } from './rolling-restart.js';
 import { withMachines } from './session.js';
 import { changeSettings, parseEdits } from './settings.js';
+import { refuseDifferentStates } from './state-check.js';
 import { survey } from './survey.js';
 import { upgrade } from './upgrade.js';
 
@@ -27,13 +29,13 @@ Examples:
   paxosd restart notes --ssh root@10.0.0.1  from a workstation
 
 Use it after you have changed the program, its configuration or an application on every machine.
+With --app it runs "paxosd audit" first, and restarts nothing if a state differs.
 Exit codes: 0 every node has restarted and is ready, 1 not, 2 usage error.`;
 
 export interface RemoteFlags {
   readonly ssh?: Login;
   readonly timeoutMs: number;
   readonly yes?: true;
-  readonly stopIfDifferent?: true;
 }
 
 export interface ClusterFlags extends RemoteFlags {
@@ -42,13 +44,18 @@ export interface ClusterFlags extends RemoteFlags {
   readonly backupTo?: string;
   readonly upgrade?: string;
   readonly replace?: string;
+  readonly acceptDifferentFiles?: true;
   readonly undo?: true;
 }
 
 export const repeated = (value: string, before?: readonly string[]): string[] => [...(before ?? []), value];
 
-export function runOptionsOf({ yes, timeoutMs, stopIfDifferent }: RemoteFlags): RunOptions {
-  return { yes: yes === true, timeout_ms: timeoutMs, stops_if_different: stopIfDifferent === true };
+function runOptionsOf({ yes, timeoutMs }: RemoteFlags): RunOptions {
+  return { yes: yes === true, timeout_ms: timeoutMs };
+}
+
+export function importOptionsOf(flags: ClusterFlags): ImportOptions {
+  return { ...runOptionsOf(flags), accepts_different_files: flags.acceptDifferentFiles === true };
 }
 
 function addRemoteFlags(command: Command): Command {
@@ -64,11 +71,7 @@ function addRemoteFlags(command: Command): Command {
         DEFAULT_TIMEOUT_MS,
       ),
     )
-    .option('--yes', 'execute the plan without asking')
-    .option(
-      '--stop-if-different',
-      "stop before the cutover if an application's new version responds differently, even with --yes",
-    );
+    .option('--yes', 'execute the plan without asking');
 }
 
 /** Each operation excludes the others, and the flags `local`, by their attribute names. */
@@ -116,7 +119,7 @@ export function clusterOperation(
   }
   if (replace !== undefined) {
     const replacement = parseReplacement(replace);
-    return (machines) => replaceMachine(machines, replacement, options);
+    return (machines) => replaceMachine(machines, replacement, importOptionsOf(flags));
   }
   if (file !== undefined) return (machines) => upgrade(machines, file, options);
   return undo && ((machines) => removeCluster(machines, options));
@@ -146,7 +149,9 @@ async function restartNodes(machines: Machines, options: RunOptions): Promise<vo
     ? 'Install the earlier version of the application on every machine, and repeat this command.'
     : "Restore the program's earlier files and configuration on every machine. A program that is down then starts " +
       'by itself. Once it serves, repeat this command.';
-  const change = { operation: `restart ${name}`, summary: `Restart ${name}.`, updates, way_back };
+  const operation = `restart ${name}`;
+  const check = (): Promise<void> => refuseDifferentStates(operation, nodes, options.timeout_ms);
+  const change = { operation, summary: `Restart ${name}.`, updates, way_back, check };
   await rollOut(machines, nodes, change, options);
   print(`All nodes of ${name} have restarted.\n`);
 }

@@ -1,7 +1,7 @@
 /** Changes settings in the text of a configuration file, and retains its other settings and its comments. */
 import { isDeepStrictEqual } from 'node:util';
 import type { Document, Node, Pair } from 'yaml';
-import { decodeTextFile } from '../../../common/text-file.js';
+import { normalizeLines } from '../../../common/text-file.js';
 import { nameOf, REPLACEABLE } from '../../config/config-file.js';
 import { valuesIn } from './remote-node.js';
 
@@ -14,7 +14,7 @@ export async function editSettings(text: string, edits: Edits): Promise<string> 
   const needed = [...edits].filter(([name, values]) => !isDeepStrictEqual(values, current.get(name) ?? []));
   if (needed.length === 0) return text;
   const { isMap, isNode, isScalar, parseDocument, visit } = await import('yaml');
-  const document = parseDocument(decodeTextFile(Buffer.from(text)), {
+  const document = parseDocument(normalizeLines(text), {
     schema: 'failsafe',
     uniqueKeys: false,
   });

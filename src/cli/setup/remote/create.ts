@@ -5,7 +5,7 @@
 import { VERSION, type Address } from '../../../index.js';
 import { print } from '../../terminal/print.js';
 import { commandLine } from '../../terminal/shell.js';
-import { confirm, warn } from '../execution.js';
+import { confirm } from '../execution.js';
 import { hookList } from '../hooks.js';
 import type { Preview } from '../install.js';
 import type { Installation } from '../installation.js';
@@ -23,8 +23,16 @@ export async function releaseObstacles(shell: MachineShell): Promise<string[]> {
   return [`${shell.host}: ${finding}. Install ${VERSION}, the release of this command.`];
 }
 
-export function importCommand(name: string, stage: 'preview' | 'execute'): string {
-  return `paxosd setup ${name} --import - --stage ${stage}`;
+export interface ImportOptions extends RunOptions {
+  readonly accepts_different_files: boolean;
+}
+
+export function importCommand(
+  name: string,
+  stage: 'preview' | 'execute',
+  { accepts_different_files }: ImportOptions,
+): string {
+  return `paxosd setup ${name} --import - --stage ${stage}${accepts_different_files ? ' --accept-different-files' : ''}`;
 }
 
 /** A set-up initializes the first machine before any other, so this state is not that of an interrupted one. */
@@ -40,7 +48,7 @@ export async function createCluster(
   machines: Machines,
   join: readonly Address[],
   words: readonly string[],
-  { yes }: RunOptions,
+  options: ImportOptions,
 ): Promise<void> {
   const { name } = machines;
   const operation = `set up ${name}`;
@@ -54,24 +62,21 @@ export async function createCluster(
   const command = commandLine(['paxosd', 'setup', ...words]);
   const first_preview = JSON.parse(await first.run(`${command} --stage preview`)) as Preview;
   const { plan, has_node, hooks, installation } = first_preview;
-  const warnings = [first_preview.warning];
   const plans = [`==> ${first.host} <==\n\n${plan}`];
   const all_hooks = hooks.map((place) => `${first.host}:${place}`);
   const obstacles: string[] = [];
   for (const shell of others) {
-    const result = await shell.attempt(importCommand(name, 'preview'), installation);
+    const result = await shell.attempt(importCommand(name, 'preview', options), installation);
     if (result.code === 0) {
       const preview = JSON.parse(result.stdout) as Preview;
       if (preview.has_node && !has_node) obstacles.push(secondClusterText(first.host, shell.host));
       plans.push(`==> ${shell.host} <==\n\n${preview.plan}`);
-      warnings.push(preview.warning && `${shell.host}: ${preview.warning}`);
       all_hooks.push(...preview.hooks.map((place) => `${shell.host}:${place}`));
     } else obstacles.push(`${shell.host}: ${errorIn(result)}`);
   }
   refuseIfAny(operation, obstacles);
   print(plans.join(''));
-  const warning = warnings.filter((text) => text !== undefined).join('\n') || undefined;
-  await confirm(warning, yes);
+  await confirm(options.yes);
 
   const { replaces } = JSON.parse(installation) as Pick<Installation, 'replaces'>;
   const back = first_preview.has_program
@@ -87,8 +92,7 @@ export async function createCluster(
   for (const shell of others) {
     print(`${shell.host}: joining the cluster\n`);
     const exported = await first.run(`paxosd setup ${name} --export`);
-    conclusion = await shell.change(importCommand(name, 'execute'), exported);
+    conclusion = await shell.change(importCommand(name, 'execute', options), exported);
   }
   print(conclusion + hookList(all_hooks));
-  if (yes) warn(warning);
 }

@@ -42,7 +42,7 @@ function stateOf({ member, shell }: RemoteNode, report: NodeReport, list: Member
     is_witness: member.witness === true,
     is_primary: listed?.runs_program === true || listed?.program !== undefined,
     is_leader: list?.leader === member.id,
-    standby: listed && standbyOf(listed, list?.deciding),
+    standby: listed && standbyOf(listed, list?.deciding, awaitsAcceptance(report)),
   };
 }
 
@@ -54,16 +54,20 @@ function obstacleIn(listed: MemberStatus | undefined): string | undefined {
   return listed.rollout?.state === 'comparing' ? "The application's version is being compared." : undefined;
 }
 
-/** Every release has the totals of a comparison only in its text, so they are read from there. */
+/** Such a node is not ready, but that is for the review before the cutover to decide, and no failure. */
+function awaitsAcceptance({ status }: NodeReport): boolean {
+  return status?.rollout?.awaits_acceptance === true;
+}
+
 export function standbyOf(
   { presence, version, standby = '' }: Pick<MemberStatus, 'presence' | 'version' | 'standby'>,
   active_version: MemberList['deciding'],
+  has_differences: boolean,
 ): StandbyState | undefined {
   if (presence !== 'here' || version === undefined || (active_version ?? version) === version) {
     return undefined;
   }
-  if (standby === '') return { version, comparison: 'has compared no responses', has_differences: false };
-  return { version, comparison: standby, has_differences: !/^matches (\S+) of \1 responses$/.test(standby) };
+  return { version, comparison: standby === '' ? 'has compared no responses' : standby, has_differences };
 }
 
 function hazardIn(list: MemberList | undefined, nodes: readonly RemoteNode[]): string | undefined {
@@ -76,8 +80,9 @@ function hazardIn(list: MemberList | undefined, nodes: readonly RemoteNode[]): s
     : 'A link between the nodes is broken; see "paxosd status".';
 }
 
-export function whyUnready({ unit, is_ready, status }: NodeReport): string | undefined {
-  if (is_ready) return undefined;
+export function whyUnready(report: NodeReport): string | undefined {
+  const { unit, is_ready, status } = report;
+  if (is_ready || awaitsAcceptance(report)) return undefined;
   if (status === undefined) return whyNotRunning(unit, Infinity) ?? 'The node does not respond.';
   const task = taskOf(status);
   const progress = task === undefined ? '' : ` It is ${describeTask(task)}.`;
@@ -87,7 +92,9 @@ export function whyUnready({ unit, is_ready, status }: NodeReport): string | und
 /** Returns why a node that was just started will not become ready, if that is certain. */
 export function whyFailed(report: NodeReport): string | undefined {
   const { rollout, kept } = report.status ?? {};
-  if (rollout?.state === 'blocked') return `The application's version ${describeRollout(rollout)}.`;
+  if (rollout?.state === 'blocked' && !awaitsAcceptance(report)) {
+    return `The application's version ${describeRollout(rollout)}.`;
+  }
   return (
     whyNotRunning(report.unit, 0) ?? ((kept?.starts ?? 0) >= MAX_STARTS ? whyUnready(report) : undefined)
   );

@@ -4,6 +4,7 @@
  */
 import type { MemberList, MemberStatus } from '../../../cluster/members/member-list.js';
 import { formatAddress, parseAddress, type Address, type AgentStatus } from '../../../index.js';
+import type { ClusterView } from '../../../server/monitoring/cluster-view.js';
 import { connectable } from '../../config/admin-config.js';
 import { settingsIn } from '../../config/config-file.js';
 import { pathsFor } from '../../derive/files.js';
@@ -17,6 +18,10 @@ const PATIENT = '--timeout-ms=10000';
 
 /** A machine need not have curl. */
 const READY_PROBE = String.raw`exec 3<>"/dev/tcp/$1/$2" && printf 'GET /readyz HTTP/1.0\r\n\r\n' >&3 && cat <&3`;
+
+/** The token stays in the shell's memory. `paxosd status --json` has no problems, and its text has no codes. */
+const CLUSTER_PROBE = String.raw`token=$(paxosd key client setup --role read --config "$3" | sed -n 's/^token //p')
+  exec 3<>"/dev/tcp/$1/$2" && printf 'GET /cluster HTTP/1.0\r\nauthorization: Bearer %s\r\n\r\n' "$token" >&3 && cat <&3`;
 
 /** The values of a configuration file as they are written, by name. */
 export type Values = ReadonlyMap<string, readonly string[]>;
@@ -110,4 +115,26 @@ export async function readReadiness(node: RemoteNode): Promise<NodeReport> {
   const probe = commandLine(['timeout', '10', 'bash', '-c', READY_PROBE, '-', at.address, at.port]);
   const { stdout } = await node.shell.attempt(probe);
   return /^HTTP\/1\.\d 200 /.test(stdout) ? { unit, is_ready: true, status: undefined } : readReport(node);
+}
+
+/** Returns the codes of the cluster's problems, as this node sees them. Rejects if a running node withholds them. */
+export async function readProblemCodes(node: RemoteNode, unit: Properties): Promise<string[]> {
+  const at = await statusAddress(node, unit);
+  if (at === undefined) return [];
+  const words = [
+    'timeout',
+    '20',
+    'bash',
+    '-c',
+    CLUSTER_PROBE,
+    '-',
+    at.address,
+    at.port,
+    pathsFor(node.name).config,
+  ];
+  const [head = '', body = ''] = (await node.shell.run(commandLine(words))).split('\r\n\r\n');
+  if (!/^HTTP\/1\.\d 200 /.test(head)) {
+    throw new CommandFailure(`${node.shell.host}: cannot read the problems of its node: ${body}`);
+  }
+  return (JSON.parse(body) as ClusterView).troubles.flatMap(({ code }) => code ?? []);
 }

@@ -13,12 +13,12 @@ import { commandLine } from '../../terminal/shell.js';
 import { hookList } from '../hooks.js';
 import type { Preview } from '../install.js';
 import { editSettings, type Edits } from './config-edit.js';
-import { importCommand, releaseObstacles } from './create.js';
+import { importCommand, releaseObstacles, type ImportOptions } from './create.js';
 import type { Machines } from './machines.js';
 import { writeFiles } from './node-update.js';
 import { isVoter } from './observation.js';
 import { REPEAT } from './outcome.js';
-import { confirmPlan, type RunOptions } from './rolling-restart.js';
+import { confirmPlan } from './rolling-restart.js';
 import { editedConfig } from './settings.js';
 import { errorIn } from './shell.js';
 import { hostOf, readMembers, type RemoteNode, type Values } from './remote-node.js';
@@ -102,7 +102,7 @@ export function addressEdits(values: Values, { old_host, new_host }: Replacement
 export async function replaceMachine(
   machines: Machines,
   replacement: Replacement,
-  options: RunOptions,
+  options: ImportOptions,
 ): Promise<void> {
   const { name } = machines;
   const { old_host, new_host } = replacement;
@@ -129,7 +129,7 @@ export async function replaceMachine(
     addressEdits(source.values, replacement, plan.address),
   );
   const preview = JSON.parse(
-    await target.run(importCommand(name, 'preview'), edited_installation),
+    await target.run(importCommand(name, 'preview', options), edited_installation),
   ) as Preview;
 
   const edited = await Promise.all(
@@ -153,7 +153,6 @@ export async function replaceMachine(
       : `Replace the member at ${old_host} with a new one at ${plan.address}. The old one can never return. Settings of that machine alone, such as last-resort, are not carried over.`,
     steps,
     options,
-    preview.warning && `${new_host}: ${preview.warning}`,
   );
 
   for (const { node } of changes) {
@@ -168,7 +167,7 @@ export async function replaceMachine(
   for (const { node, files } of changes) await writeFiles(node.shell, files);
   if (request !== undefined) await source.shell.change(request);
   print(`${new_host}: joining the cluster\n`);
-  await target.change(importCommand(name, 'execute'), (await exportFrom([source])).installation);
+  await target.change(importCommand(name, 'execute', options), (await exportFrom([source])).installation);
   await awaitMembership(source, options.timeout_ms);
   print(await source.shell.run(`paxosd members --config ${config}`));
   print(hookList(preview.hooks.map((place) => `${new_host}:${place}`)));

@@ -3,7 +3,7 @@
  * take their place.
  *
  * Before the restart that makes a new version of an application active, it shows how that version's responses
- * compare. The nodes do not refuse a version that responds differently, because that may be its purpose.
+ * compare. If they differ, the nodes block that version, and it ends unless the operator accepts them.
  *
  * If a node does not become ready, its machine gets its earlier files back, and the restart ends. If the program
  * does not start on the restarted nodes, they all do. A machine whose files were edited meanwhile is left as it is.
@@ -59,8 +59,8 @@ export interface ManagedCluster {
   readonly nodes: readonly ManagedNode[];
   readonly redundancy: Redundancy;
   observe(): Promise<ClusterState>;
-  /** Resolves to whether a version whose responses differ may become active. */
-  acceptsDifferences(): Promise<boolean>;
+  /** Asks the operator about a version whose responses differ. Resolves to whether it is accepted now. */
+  acceptDifferences(version: string): Promise<boolean>;
 }
 
 interface Turn {
@@ -100,6 +100,14 @@ async function readTexts(node: ManagedNode, changes: readonly FileChange[]): Pro
 
 function hostsOf(nodes: Iterable<ManagedNode>): string {
   return [...nodes].map(({ host }) => host).join(', ');
+}
+
+function differingVersion(nodes: readonly NodeState[]): string | undefined {
+  return nodes.find(({ standby }) => standby?.has_differences)?.standby?.version;
+}
+
+function acceptAdvice(version: string): string {
+  return `If that is intended, run "paxosd accept-version ${version}" on a member`;
 }
 
 export class RollingRestart {
@@ -142,7 +150,9 @@ export class RollingRestart {
   async #whyDegraded(): Promise<string | undefined> {
     const { nodes } = await this.cluster.observe();
     const unready = nodes.find(({ obstacle }) => obstacle !== undefined);
-    return unready && `${unready.host}: ${unready.obstacle}`;
+    if (unready !== undefined) return `${unready.host}: ${unready.obstacle}`;
+    const version = differingVersion(nodes);
+    return version && `The responses of version ${version} differ. ${acceptAdvice(version)}`;
   }
 
   async #awaitTurn(pending: readonly ManagedNode[]): Promise<Turn> {
@@ -168,18 +178,19 @@ export class RollingRestart {
       const lines = `${host}: version ${standby?.version} ${standby?.comparison}`.split('\n');
       this.runtime.print(lines.map((line) => paragraph(line)).join(''));
     }
-    if (!standbys.some(({ standby }) => standby?.has_differences)) return false;
+    const version = differingVersion(standbys);
+    if (version === undefined) return false;
     this.runtime.print(
       paragraph(
         `The responses differ, and the restart of ${node.host} makes that version active. If you do not expect ` +
           "this, its load may misread the active version's snapshot, and the cutover would lose data.",
       ),
     );
-    this.#has_accepted_differences = await this.cluster.acceptsDifferences();
+    this.#has_accepted_differences = await this.cluster.acceptDifferences(version);
     if (this.#has_accepted_differences) return true;
     throw new CommandFailure(
       'the rolling restart has stopped before the cutover, because the responses of the new version differ. ' +
-        'Go back soon: any other node that starts with the new version completes the cutover',
+        acceptAdvice(version),
     );
   }
 

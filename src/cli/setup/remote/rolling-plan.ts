@@ -32,6 +32,7 @@ export interface StandbyState {
   readonly version: string;
   /** How its responses compare with those that clients received, for display. */
   readonly comparison: string;
+  /** Whether its node blocks it until `paxosd accept-version`. */
   readonly has_differences: boolean;
 }
 

@@ -5,6 +5,7 @@
 import { pathsFor } from '../../derive/files.js';
 import { paragraph } from '../../terminal/columns.js';
 import { print } from '../../terminal/print.js';
+import { commandLine } from '../../terminal/shell.js';
 import { ask, confirm } from '../execution.js';
 import type { Machines } from './machines.js';
 import { managedNode } from './node-update.js';
@@ -27,8 +28,6 @@ export interface RunOptions {
   readonly yes: boolean;
   /** The limit of each wait for a node or for the cluster. */
   readonly timeout_ms: number;
-  /** Make no version of an application active whose responses differ. */
-  readonly stops_if_different: boolean;
 }
 
 export interface Change {
@@ -40,6 +39,8 @@ export interface Change {
   readonly updates: ReadonlyMap<RemoteNode, NodeUpdate>;
   /** How to revert the change after an early end, in complete sentences. */
   readonly way_back: string;
+  /** Runs after the confirmation, and rejects if the change must not begin. */
+  readonly check?: () => Promise<void>;
 }
 
 /** An application that is rolled back must read the newer version's snapshot. */
@@ -50,10 +51,9 @@ export async function confirmPlan(
   summary: string,
   steps: readonly string[],
   { yes }: RunOptions,
-  warning?: string,
 ): Promise<void> {
   print(`==> Plan <==\n${paragraph(summary)}\n${steps.map((step) => `  ${step}\n`).join('')}\n`);
-  await confirm(warning, yes);
+  await confirm(yes);
 }
 
 export async function rollOut(
@@ -96,6 +96,7 @@ export async function rollOut(
     .map(({ host }) => `${host}: nothing, because it already has this change`);
   const steps = [...omitted, ...stepsOf(await observe(nodes), updates)];
   await confirmPlan(`${change.summary} ${outage}`, steps, options);
+  await change.check?.();
   const back = change.way_back + (hasApplication(nodes) ? AFTER_CUTOVER : '');
   await machines.begin(
     nodes.map(({ shell }) => shell),
@@ -105,7 +106,7 @@ export async function rollOut(
     nodes: managed,
     redundancy,
     observe: () => observe(nodes),
-    acceptsDifferences: () => acceptsDifferences(options),
+    acceptDifferences: (version: string) => acceptDifferences(nodes, version, options),
   };
   await new RollingRestart(cluster, options.timeout_ms, REAL_RUNTIME).run(updates);
 }
@@ -114,9 +115,19 @@ export function hasApplication(nodes: readonly RemoteNode[]): boolean {
   return nodes.some(({ values }) => values.has('app'));
 }
 
-async function acceptsDifferences({ yes, stops_if_different }: RunOptions): Promise<boolean> {
-  if (stops_if_different) return false;
-  return yes || (await ask('Make this version active although its responses differ?')) === true;
+/** `--yes` confirms only the printed plan, which could not mention the differences. */
+async function acceptDifferences(
+  nodes: readonly RemoteNode[],
+  version: string,
+  { yes }: RunOptions,
+): Promise<boolean> {
+  const [node] = nodes;
+  if (yes || node === undefined) return false;
+  if ((await ask('Make this version active although its responses differ?')) !== true) return false;
+  await node.shell.run(
+    commandLine(['paxosd', 'accept-version', '--config', pathsFor(node.name).config, '--', version]),
+  );
+  return true;
 }
 
 function tiebreakerIn(values: Values): string | undefined {

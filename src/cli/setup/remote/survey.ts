@@ -1,14 +1,12 @@
 /** Finds the machines of a cluster, locks them, and checks that a command can change them. */
 import type { MemberList } from '../../../cluster/members/member-list.js';
+import { isTooOld, UPGRADE_PROCEDURE } from '../../../common/oldest-release.js';
 import { pathsFor } from '../../derive/files.js';
 import { paragraph } from '../../terminal/columns.js';
 import { CommandFailure } from '../../terminal/failure.js';
 import type { Machines } from './machines.js';
 import { hostOf, readConfig, readMembers, readReport, type RemoteNode, type Values } from './remote-node.js';
 import { errorIn, type MachineShell } from './shell.js';
-
-/** Upgrades from earlier releases have additional steps. */
-const OLDEST_RELEASE = '0.8.0';
 
 export interface Survey {
   readonly list: MemberList;
@@ -93,10 +91,8 @@ async function obstaclesOf(node: RemoteNode): Promise<string[]> {
   if (status !== undefined && status.address !== member.address) {
     obstacles.push(`Its node is ${status.address}, not ${member.address}. Check where ssh leads.`);
   }
-  if (status !== undefined && status.version.localeCompare(OLDEST_RELEASE, 'en', { numeric: true }) < 0) {
-    obstacles.push(
-      `It runs release ${status.version}. Upgrade it by hand, as in docs/appendix/upgrade-notes.md.`,
-    );
+  if (status !== undefined && isTooOld(status.version)) {
+    obstacles.push(`It runs release ${status.version}. ${UPGRADE_PROCEDURE}.`);
   }
   return obstacles.map((text) => `${shell.host}: ${text}`);
 }

@@ -10,6 +10,7 @@ import { rollOut, type RunOptions } from './rolling-restart.js';
 import { errorIn, type MachineShell } from './shell.js';
 import type { RemoteNode } from './remote-node.js';
 import { refuseIfAny, survey } from './survey.js';
+import { upgradeObstacles } from './upgrade-check.js';
 
 /** packaging/prerm.sh lets the package be replaced below a process with this name. */
 const PROCESS_NAME = 'paxosd-upgrade';
@@ -33,7 +34,7 @@ function checkScript(name: string): string {
       fail 'The package is for another architecture. Upgrade this cluster by hand.'
     version=$(dpkg-deb --field ${PACKAGE} Version)
     dpkg --compare-versions "$version" ge "$installed" ||
-      fail "$version is older than $installed. See Downgrading in docs/appendix/upgrade-notes.md."
+      fail "$version is older than $installed, and downgrades are not supported."
     others=$(systemctl list-units --plain --no-legend --state active,activating 'paxosd*.service' | cut -d ' ' -f 1 |
       grep -vxF paxosd@${name}.service || true)
     [ -z "$others" ] || fail 'These nodes use the same package, and would have to stop too:' $others. Upgrade the machine by hand.
@@ -55,8 +56,10 @@ export async function upgrade(machines: Machines, file: string, options: RunOpti
   let version = '';
   for (const node of nodes) {
     const result = await node.shell.attempt(checkScript(machines.name));
-    if (result.code === 0) version = result.stdout.trim();
-    else obstacles.push(`${node.shell.host}: ${errorIn(result)}`);
+    if (result.code === 0) {
+      version = result.stdout.trim();
+      obstacles.push(...(await upgradeObstacles(node, PACKAGE)));
+    } else obstacles.push(`${node.shell.host}: ${errorIn(result)}`);
     // An interrupted upgrade may have left the node stopped.
     const script = `${IS_INSTALLED}; systemctl is-active paxosd@${machines.name}`;
     if ((await node.shell.attempt(script)).code !== 0) {
@@ -64,11 +67,9 @@ export async function upgrade(machines: Machines, file: string, options: RunOpti
     }
   }
   const operation = `upgrade ${machines.name}`;
-  refuseIfAny(operation, obstacles);
+  refuseIfAny(operation, [...new Set(obstacles)]);
   const summary = `Install paxosd ${version}. Read its upgrade notes first, because a failed upgrade is not reverted.`;
-  const way_back =
-    'The two releases can run together meanwhile. Before you install the earlier package, read "Downgrading" in ' +
-    'docs/appendix/upgrade-notes.md.';
+  const way_back = 'The two releases can run together meanwhile. Downgrades are not supported.';
   await rollOut(machines, nodes, { operation, summary, updates, way_back }, options);
   print(`All nodes of ${machines.name} run paxosd ${version}.\n`);
 }

@@ -47,15 +47,11 @@ import {
 } from './switchover.js';
 import type { Peers } from '../../members/peers.js';
 import { randomBytes } from 'node:crypto';
-import {
-  ATTACHMENTS_FORMAT,
-  DIRECTORY_FORMAT,
-  FIRST_FORMAT,
-  OWNERS_FORMAT,
-} from '../../../core/types/configuration.js';
+import { FIRST_FORMAT, OWNERS_FORMAT } from '../../../core/types/configuration.js';
 import type { Driver } from '../../../driver/driver.js';
 import type { AttachmentStore } from '../../../snapshots/attachment-store.js';
 import { nextConfiguration } from '../../members/plan.js';
+import { whyAwaitingVoter } from '../../members/second-voter.js';
 import { blocking, type BlockingCondition, type Condition } from '../../conditions/condition.js';
 import type { FlushTimer } from '../../members/pace-monitor.js';
 import { FailoverHistory } from '../failover-history.js';
@@ -73,6 +69,7 @@ export interface ReplicationPeersOptions {
     'peerState' | 'flushOf_ms' | 'greetAll' | 'journalOf' | 'whyNotAll' | 'linkReportOf' | 'has_slow_disk'
   >;
   readonly attachments: Pick<AttachmentStore, 'release' | 'releaseAll'>;
+  readonly awaits_voter?: boolean;
   /** The name of this node's journal. */
   readonly journal: string;
   /** The number of entries sent to the replica process; null if it is not connected. */
@@ -243,6 +240,10 @@ export class ReplicationPeers {
     return this.#options.state.learner.membership.members.find(({ id }) => id === this.self)?.address;
   }
 
+  hasMember(node: number): boolean {
+    return this.#options.state.learner.membership.members.some(({ id }) => id === node);
+  }
+
   /** The name by which clients know the cluster. */
   get shown_cluster(): string | undefined {
     return this.#options.state.config.shown;
@@ -314,6 +315,11 @@ export class ReplicationPeers {
     return this.voters === 1 && learner.membership.voters.includes(config.self);
   }
 
+  /** Whether the program gets no clients yet. See `whyAwaitingVoter`. */
+  get awaits_voter(): boolean {
+    return whyAwaitingVoter(this.#options.state.learner.membership, this.#options) !== undefined;
+  }
+
   /** The voters that have reported that they are witnesses. */
   get witnesses(): readonly { readonly is_present: boolean }[] {
     const { state, peers } = this.#options;
@@ -328,20 +334,20 @@ export class ReplicationPeers {
   }
 
   /**
-   * Makes the leader log the newest format that all members support, so that earlier releases can no longer
-   * vote. Returns why the log cannot hold a directory yet, or undefined once it can.
+   * Makes the leader log the format that a primary writes. Returns why the log does not have it yet, or
+   * undefined once it has. Until then no node may run the program, because the votes of an earlier format do
+   * not wait for attachments. An absent member is exempt: `refusalOf` rejects it if it returns without the
+   * format.
    */
   raiseFormat(): string | undefined {
+    if (this.format >= OWNERS_FORMAT) return undefined;
     const { state, peers, driver } = this.#options;
-    const format = [OWNERS_FORMAT, ATTACHMENTS_FORMAT, DIRECTORY_FORMAT].find(
-      (one) => one > this.format && this.leads && peers.whyNotAll(one) === undefined,
-    );
-    if (format !== undefined) {
+    const unsupported = peers.whyNotAll(OWNERS_FORMAT, (peer) => !peers.peerState(peer).is_present);
+    if (this.leads && unsupported === undefined) {
       const next = nextConfiguration(state.learner, (bytes) => randomBytes(bytes).toString('hex'));
-      driver.dispatch({ type: 'configure', configuration: { ...next, format } });
+      driver.dispatch({ type: 'configure', configuration: { ...next, format: OWNERS_FORMAT } });
     }
-    if (this.format >= DIRECTORY_FORMAT) return undefined;
-    return peers.whyNotAll(DIRECTORY_FORMAT) ?? 'waiting for the leader to enable the replication of files';
+    return unsupported ?? 'waiting for the leader to enable the replication of files';
   }
 
   /**
@@ -349,11 +355,6 @@ export class ReplicationPeers {
    */
   get attachments(): ReplicationPeersOptions['attachments'] {
     return this.#options.attachments;
-  }
-
-  /** Whether a member is known to run a release that supports `format`. */
-  supports(node: number, format: number): boolean {
-    return this.#options.peers.whyNotAll(format, (peer) => idOfAgent(peer) !== node) === undefined;
   }
 
   get journal(): string {
@@ -441,6 +442,7 @@ export class ReplicationPeers {
     const own = {
       ...report,
       problem: report.problem && shortened(report.problem),
+      unreplicated: report.unreplicated && shortened(report.unreplicated),
       failovers: this.failovers.text,
     };
     const text = JSON.stringify(own);

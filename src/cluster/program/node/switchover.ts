@@ -1,6 +1,5 @@
 import { formatAddress } from '../../../core/types/address.js';
 import type { Member } from '../../../core/types/membership.js';
-import type { MemberStatus } from '../../members/member-list.js';
 import { phaseOf } from '../program-phase.js';
 import { primaryAmong, rankOf, type ReplicationMember } from '../program-status.js';
 
@@ -25,27 +24,6 @@ export type CrashResult =
 export type CrashOutcome =
   | { readonly ok: true; readonly answer: CrashResult }
   | (SwitchoverOutcome & { readonly ok: false });
-
-const FIRST_CRASH_RELEASE = '0.8.0';
-
-/**
- * Returns why no program may be crashed on request, or undefined. A drill makes each member the primary, and an
- * earlier release could not crash its program in turn. An unreachable member's release may be unknown.
- */
-export function whyTooOldForCrash(
-  members: readonly Pick<MemberStatus, 'id' | 'presence' | 'release'>[],
-): string | undefined {
-  const older = members.find(({ presence, release }) =>
-    release === null
-      ? presence === 'here'
-      : release.localeCompare(FIRST_CRASH_RELEASE, 'en', { numeric: true }) < 0,
-  );
-  if (older === undefined) return undefined;
-  return (
-    `member ${older.id} runs ${older.release ?? 'an early release'}, and a drill needs ` +
-    `${FIRST_CRASH_RELEASE} or later on all members; finish the upgrade first`
-  );
-}
 
 /**
  * Returns the member `wanted` if it is eligible. Without `wanted`, chooses by `rankOf` and then by lag. The

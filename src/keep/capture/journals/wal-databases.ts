@@ -23,7 +23,6 @@ const SUFFIX = '-wal';
 export class WalDatabases {
   readonly #tree: Tree;
   readonly #abilities: Abilities;
-  readonly #isPinned: (main: LocalFile) => boolean;
   /** By their WAL. */
   readonly #known = new Map<LocalFile, Database>();
   /**
@@ -31,10 +30,9 @@ export class WalDatabases {
    */
   readonly distrusted = new WeakSet<LocalFile>();
 
-  constructor(tree: Tree, abilities: Abilities, isPinned: (main: LocalFile) => boolean) {
+  constructor(tree: Tree, abilities: Abilities) {
     this.#tree = tree;
     this.#abilities = abilities;
-    this.#isPinned = isPinned;
   }
 
   /** Returns the database whose main file or WAL `file` is. */
@@ -49,11 +47,7 @@ export class WalDatabases {
     if (this.distrusted.has(main)) return undefined;
     let database = this.#known.get(wal);
     if (database?.main !== main) {
-      const tracker = new WalTracker(
-        () => `${this.#tree.pathOf(main) ?? ''}-shm`,
-        () => this.#isPinned(main),
-        this.#abilities,
-      );
+      const tracker = new WalTracker(() => `${this.#tree.pathOf(main) ?? ''}-shm`, this.#abilities);
       database = { main, wal, tracker, delta: new WalDelta() };
       this.#known.set(wal, database);
     }

@@ -91,7 +91,6 @@ interface Sample {
    * epoch.
    */
   readonly has_connection: boolean;
-  readonly is_pinned: boolean;
 }
 
 /** The frames of a sample's generation that follow those which the sample counts. */
@@ -119,7 +118,6 @@ class Pages {
 
 export class WalTracker {
   readonly #index_path: () => string;
-  readonly #isPinned: () => boolean;
   readonly #abilities: Abilities;
   readonly #header = Buffer.alloc(WAL_HEADER_BYTES);
   /** The wal-index before the last scan. The store will hold its committed frames, with valid checksums. */
@@ -144,8 +142,7 @@ export class WalTracker {
    */
   is_current = false;
 
-  constructor(index_path: () => string, isPinned: () => boolean, abilities: Abilities) {
-    this.#isPinned = isPinned;
+  constructor(index_path: () => string, abilities: Abilities) {
     this.#index_path = index_path;
     // Unlike a store through a mapping, a truncation sets ctime on every file system.
     this.#abilities = abilities.timestamps === 'exact' ? abilities : { ...abilities, timestamps: 'coarse' };
@@ -349,7 +346,6 @@ export class WalTracker {
         attempted,
         copied,
         has_connection: hasConnection(fd),
-        is_pinned: this.#isPinned(),
         stamp_before: reveals_rebuild ? stampOf(stats) : undefined,
         stamp_after: stampOf(fstatSync(fd, { bigint: true })),
         closes: this.#closes,
@@ -389,7 +385,7 @@ function hasStayedOpen(before: Sample, after: Sample): boolean {
   if (!before.has_connection || !after.has_connection) return false;
   // A gap would end with a truncation of the wal-index. Its start is invisible if the last connection was
   // read-only.
-  return before.is_pinned || before.stamp_before === after.stamp_after;
+  return before.stamp_before === after.stamp_after;
 }
 
 /** The increase of SQLite's 32-bit commit counter between two samples. Undefined if it may have restarted. */

@@ -1,5 +1,5 @@
 /**
- * The replica process's last report on the program's files, and what follows from it in both modes of `--keep`.
+ * The replica process's last report on the program's files, and what follows from it.
  */
 import type { Condition } from '../../../cluster/conditions/condition.js';
 import type { CopyProgress } from '../../../cluster/program/program-status.js';

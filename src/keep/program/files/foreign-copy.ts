@@ -6,10 +6,8 @@
  * (marker.ts) shows that. The marker of a primary proves no more, because another node may have taken over
  * since, unless the cluster had no other copy.
  *
- * The earlier cluster may have replicated a directory or only databases, so both modes look for both kinds of
- * marker.
+ * The earlier cluster may have replicated a directory or only databases, so both kinds of marker count.
  */
-import { readdirSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { pathExists } from '../../../common/file-io.js';
 import { possibleStatePaths } from '../../fs/state-directory.js';
@@ -17,35 +15,14 @@ import { forStatus } from '../../common/for-status.js';
 import { readMarker, rolePath, type Marker } from '../locks/marker.js';
 import { markerPath } from '../../common/reserved-names.js';
 
-/** The search for the markers of databases ends after this many directories. */
-const MAX_SEARCHED = 1_000;
-
 /** A greeting truncates a long text, and a truncated path would name another file. */
 const MAX_SHOWN_MARKER = 60;
-
-const MARKER_SUFFIX = markerPath('');
 
 /** Returns the paths whose role marker would cover `path`: its own, and those of the directories above it. */
 export function markedPathsAround(path: string): string[] {
   const paths = [path];
   for (let top = path; top !== dirname(top); top = dirname(top)) {
     paths.push(...possibleStatePaths(top).map(rolePath));
-  }
-  return paths;
-}
-
-/** Returns the databases below `top` that have a role marker. */
-export function markedPathsBelow(top: string): string[] {
-  const paths: string[] = [];
-  const directories = [top];
-  for (const directory of directories) {
-    for (const entry of forStatus(() => readdirSync(directory, { withFileTypes: true }), [])) {
-      const path = join(directory, entry.name);
-      if (entry.isDirectory() && directories.length < MAX_SEARCHED) directories.push(path);
-      else if (entry.isFile() && path.endsWith(MARKER_SUFFIX)) {
-        paths.push(path.slice(0, -MARKER_SUFFIX.length));
-      }
-    }
   }
   return paths;
 }
@@ -80,7 +57,7 @@ export function foreignCopyText(consent: string): string {
   return `its files come from another cluster and may be outdated. Use those of that cluster's last primary, or ${consent}`;
 }
 
-/** The consent where `--keep-adopt` is not available: with `--keep FILE`, and in `paxosd cluster`. */
+/** The consent where `--keep-adopt` is not available: in `paxosd cluster`. */
 export function consentByDeleting(marker: string): string {
   const name = join(basename(dirname(marker)), basename(marker));
   return `to start from these, delete ${name.length < MAX_SHOWN_MARKER ? name : 'their .held file'}`;

@@ -10,14 +10,11 @@ import { statSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isAccessible } from '../../../common/path-errors.js';
-import { pathExists } from '../../../common/file-io.js';
 import { IgnoreRules } from '../../fs/ignore.js';
 import { toBytePath } from '../../fs/paths.js';
 import { NODE_LOCK, possibleStatePaths } from '../../fs/state-directory.js';
-import { isPlaceholder } from '../../legacy/placeholder.js';
 import { resolveLinks } from '../../sqlite/paths.js';
 import { isLocked, readMarker, rolePath, type Marker } from '../locks/marker.js';
-import { isStatelessMarker } from '../../legacy/markers.js';
 import { markerPath } from '../../common/reserved-names.js';
 import { DIRECTORY_MARKER } from '../../fs/directory-marker.js';
 
@@ -27,7 +24,6 @@ import { DIRECTORY_MARKER } from '../../fs/directory-marker.js';
  */
 export type Freshness =
   | { readonly type: 'current'; readonly epoch?: number }
-  | { readonly type: 'replica' }
   | { readonly type: 'stale' | 'unknown'; readonly reason: string };
 
 /** A primary releases the lock while it restarts the program, and may miss a few confirmations. */
@@ -39,7 +35,7 @@ export async function freshnessOf(path: string, settle_ms = SETTLE_MS): Promise<
   const database = resolveLinks(path);
   const end_ms = performance.now() + settle_ms;
   for (;;) {
-    const freshness = freshnessNow(database);
+    const freshness = freshnessInDirectory(database);
     if (freshness.type !== 'stale' || performance.now() >= end_ms) return freshness;
     await pause(RETRY_MS);
   }
@@ -47,18 +43,6 @@ export async function freshnessOf(path: string, settle_ms = SETTLE_MS): Promise<
 
 function stale(reason: string): Freshness {
   return { type: 'stale', reason };
-}
-
-function freshnessNow(database: string): Freshness {
-  const marker = readMarker(database);
-  if (marker?.state === 'replica' || isPlaceholder(database)) return { type: 'replica' };
-  if (marker !== undefined) return freshnessOfMarker(marker);
-  const path = markerPath(database);
-  if (!pathExists(path)) return freshnessInDirectory(database);
-  if (!isStatelessMarker(path)) {
-    return { type: 'unknown', reason: `the role of its node in ${path} is unreadable` };
-  }
-  return isLocked(path) ? { type: 'current' } : stale('the program is not running on this machine');
 }
 
 function freshnessOfMarker({ state, epoch, is_only_copy, lock }: Marker): Freshness {
@@ -98,7 +82,9 @@ function freshnessInDirectory(database: string): Freshness {
     }
     return freshnessOfMarker({ ...marker, lock: join(state_path, marker.lock) });
   }
-  return { type: 'current' };
+  // `--keep FILE` has left this marker, and the file may have been a replica.
+  if (isAbsent(markerPath(database))) return { type: 'current' };
+  return { type: 'unknown', reason: `a node with --keep FILE has left ${markerPath(database)}` };
 }
 
 /**

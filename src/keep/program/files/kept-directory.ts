@@ -17,11 +17,9 @@
 import { accessSync, closeSync, constants, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { describeError, isDiskError, isOutOfSpace } from '../../../common/errors.js';
-import { isAccessible } from '../../../common/path-errors.js';
 import { pathExists } from '../../../common/file-io.js';
 import type { Log } from '../../../common/logging.js';
 import {
-  IMPORT_GUIDE,
   type CopyProgress,
   type DirectoryReport,
   type ReplicationReport,
@@ -41,9 +39,8 @@ import {
   type DirectoryStatus,
 } from '../../replica/control.js';
 import { resolveLinks, tryResolveLinks } from '../../sqlite/paths.js';
-import { JOURNALS } from '../../store/database-layout.js';
 import { unescapePattern, whyInvalidPatterns } from '../paths/ignore-flag.js';
-import { isDirectory, whyUnsupported } from '../paths/keep-paths.js';
+import { whyUnsupported } from '../paths/keep-paths.js';
 import {
   ensureDirectory,
   openLocked,
@@ -57,29 +54,21 @@ import { formatPatterns, patternsToAdopt, PromotionDelay } from '../paths/patter
 import { isLockedByCluster, openLockedForCluster } from '../locks/sharing-lock.js';
 import { ownDirectoryOf } from '../paths/own-directory.js';
 import { forStatus } from '../../common/for-status.js';
-import {
-  consentByDeleting,
-  findForeignMarker,
-  foreignCopyText,
-  markedPathsAround,
-  markedPathsBelow,
-} from './foreign-copy.js';
+import { consentByDeleting, findForeignMarker, foreignCopyText, markedPathsAround } from './foreign-copy.js';
 import type { Volume } from './volume-monitor.js';
 import type { Condition } from '../../../cluster/conditions/condition.js';
-import type { EpochEnd, KeepFlags, KeptData } from './mode.js';
-import { AdoptionOffer } from '../../legacy/missed-writes.js';
+import { markedPathsBelow } from '../../legacy/database-leftovers.js';
 import { loggedPattern, plainPattern } from '../../legacy/logged-patterns.js';
-import { INNER_STATE, reservedPathsOf } from '../../common/reserved-names.js';
+import { INNER_STATE } from '../../common/reserved-names.js';
 import { amendDirectoryMarker, DIRECTORY_MARKER, readDirectoryMarker } from '../../fs/directory-marker.js';
 import { CheckoutStatus } from './checkout-status.js';
 
+/** `stopped`: the node shuts down, and no other has taken over. */
+export type EpochEnd = Extract<EpochState, 'stopped' | 'superseded'>;
+
 export interface KeptDirectoryOptions {
-  /**
-   * The absolute path of the `--keep` argument that is or may become the directory, and those of the
-   * databases.
-   */
+  /** The absolute path of `--keep`. */
   readonly path: string;
-  readonly databases: readonly string[];
   readonly patterns: readonly string[];
   /** Whether `--keep-adopt` was given. */
   readonly has_adopt_flag: boolean;
@@ -106,18 +95,13 @@ const MAX_SEARCHED = 1_000;
 
 const START_LOCK = 'program.lock';
 
-type PathType = 'directory' | 'file' | 'missing' | 'unknown';
-
-export class KeptDirectory implements KeptData {
+export class KeptDirectory {
   readonly #options: KeptDirectoryOptions;
-  #path_type: PathType = 'unknown';
   #contents: LogContents = 'empty';
   /** Undefined until the first search. */
   #has_local_files: boolean | undefined;
   /** The result of the search for role markers, which is made once, at a first start. */
   #marked_paths: readonly string[] | undefined;
-  /** The databases that the log has from `--keep FILE`. */
-  #replicated_databases: readonly string[] = [];
   readonly #checkout: CheckoutStatus;
   /** By file name. Held while the node runs, so that two nodes never maintain one directory. */
   readonly #locks = new Map<string, { readonly path: string; readonly fd: number }>();
@@ -129,7 +113,6 @@ export class KeptDirectory implements KeptData {
   /** The fields of the role marker that can change during an epoch. */
   #recorded: string | undefined;
   #recording = Promise.resolve();
-  readonly #adoption: AdoptionOffer;
   #problem: string | undefined;
   #logged: string | undefined;
   #has_warned = false;
@@ -137,7 +120,6 @@ export class KeptDirectory implements KeptData {
 
   constructor(options: KeptDirectoryOptions) {
     this.#options = options;
-    this.#adoption = new AdoptionOffer(options.has_adopt_flag);
     this.#checkout = new CheckoutStatus(options.path, options.log);
   }
 
@@ -151,47 +133,15 @@ export class KeptDirectory implements KeptData {
     return tryResolveLinks(this.#options.path);
   }
 
-  /**
-   * A `--keep` path that does not exist counts as a database, until the log or the disk shows a directory.
-   */
-  get keep_flags(): KeepFlags {
-    const { path, databases } = this.#options;
-    const is_ambiguous = databases.includes(path) && !this.#is_replicated;
-    if (is_ambiguous && this.#probe() !== 'directory') return 'databases';
-    return databases.some((one) => one !== path) ? 'both' : 'directory';
-  }
-
   get #is_replicated(): boolean {
     return this.#contents === 'directory';
   }
 
   /**
-   * Every report to the other members depends on this, so an error yields the last result instead of stopping
-   * the node.
-   */
-  #probe(): PathType {
-    const { path } = this.#options;
-    try {
-      if (isDirectory(path)) this.#path_type = 'directory';
-      else this.#path_type = isAccessible(path) ? 'file' : 'missing';
-    } catch {
-      // Any use of the files fails too, and makes the node ineligible.
-    }
-    return this.#path_type;
-  }
-
-  /** The databases inside the directory, with links resolved. */
-  get databases(): string[] {
-    const { path, databases } = this.#options;
-    return databases.filter((one) => one !== path).map((one) => resolveLinks(one));
-  }
-
-  /**
-   * The `directory` field of this node's report, until the log has a directory or it has been adopted again.
+   * The `directory` field of this node's report, until the log has a directory.
    */
   get report(): ReplicationReport['directory'] {
-    if (this.#is_replicated) return this.#adoption.isOpen(() => this.path) ? 'adopt' : undefined;
-    if (this.keep_flags === 'databases') return this.#probe() === 'missing' ? 'missing' : undefined;
+    if (this.#is_replicated) return undefined;
     if (this.#options.is_shared) return 'empty';
     if (this.#options.has_adopt_flag) return 'adopt';
     return this.#is_populated ? 'files' : 'empty';
@@ -205,8 +155,7 @@ export class KeptDirectory implements KeptData {
   #searchFiles(): boolean {
     // A directory that cannot be read must not be taken for an empty one.
     this.#has_local_files = true;
-    const databases = this.#replicated_databases.map(toBytePath);
-    this.#has_local_files = hasFiles(toBytePath(this.path), this.#rules, databases);
+    this.#has_local_files = hasFiles(toBytePath(this.path), this.#rules);
     return this.#has_local_files;
   }
 
@@ -228,7 +177,7 @@ export class KeptDirectory implements KeptData {
   /** Whether `command` names a file that this machine may still receive from the cluster. */
   mayProvide(command: string): boolean {
     const isBelow = (word: string): boolean => resolve(word).startsWith(`${this.#options.path}/`);
-    return command.split(/[\s'"]+/).some(isBelow) && !hasFiles(toBytePath(this.path), this.#rules, []);
+    return command.split(/[\s'"]+/).some(isBelow) && !hasFiles(toBytePath(this.path), this.#rules);
   }
 
   /** The ignore patterns, relative to the directory. */
@@ -249,14 +198,22 @@ export class KeptDirectory implements KeptData {
 
   /** The files that this node itself has in the directory. */
   get #private_paths(): string[] {
-    const leftovers = this.databases.flatMap((database) => reservedPathsOf(database, JOURNALS));
     const { path } = this;
-    const inside = [this.#own_directory, ...leftovers].filter((one) => isWithin(one, path));
-    return [INNER_STATE, ...inside.map((one) => relative(path, one))];
+    const own = this.#own_directory;
+    return isWithin(own, path) ? [INNER_STATE, relative(path, own)] : [INNER_STATE];
   }
 
   get #excluded(): [patterns: string[], private_paths: string[]] {
     return [this.patterns.map(loggedPattern), this.#private_paths.map(toBytePath)];
+  }
+
+  /** Whether a regular file at this path would be replicated. */
+  replicates(path: string): boolean {
+    const file = tryResolveLinks(path);
+    const directory = tryResolveLinks(this.path);
+    return (
+      isWithin(file, directory) && !this.#rules.excludes(toBytePath(relative(directory, file)), () => false)
+    );
   }
 
   get #rules(): IgnoreRules {
@@ -268,26 +225,15 @@ export class KeptDirectory implements KeptData {
    * instead, because a supervisor does not restart a node that has reported a wrong setting.
    */
   check(): string | undefined {
-    if (this.keep_flags === 'databases') return undefined;
     const { path } = this;
     if (this.#private_paths.includes('') || isWithin(path, resolveLinks(this.#options.replica_dir))) {
       return `--keep: ${path} holds the node's own data. Give --data-dir another directory`;
     }
     const rules = this.#rules;
-    const isExcluded = (one: string): boolean => rules.excludes(toBytePath(relative(path, one)), () => false);
-    const database = this.databases.find((one) => isWithin(one, path) && isExcluded(one));
-    if (database !== undefined) {
-      return (
-        `--keep names ${database}, but it would not be replicated: it matches --keep-ignore, or is in ` +
-        `the node's data directory. Remove the pattern. If the program has run like this, first see ${IMPORT_GUIDE}`
-      );
-    }
     const isIgnored = (one: string): boolean =>
       rules.matches(toBytePath(one), () => isRealDirectory(toBytePath(`${path}/${one}`)));
     try {
-      return (
-        whyInvalidPatterns(this.#options.patterns, true) ?? whyUnsupported(path, isIgnored) ?? this.#claim()
-      );
+      return whyInvalidPatterns(this.#options.patterns) ?? whyUnsupported(path, isIgnored) ?? this.#claim();
     } catch (error) {
       if (isDiskError(error) || isOutOfSpace(error)) {
         const text = `--keep: cannot write to ${path} (${describeError(error)}). Check the disk and its free space`;
@@ -304,7 +250,7 @@ export class KeptDirectory implements KeptData {
    * As `check`, for the paths of other nodes. This searches the directory, so it is called only at the start.
    */
   checkNesting(): string | undefined {
-    return whyInsideOtherNode(this.path) ?? whyContainsOtherNode(this.path, this.#rules, this.databases);
+    return whyInsideOtherNode(this.path) ?? whyContainsOtherNode(this.path, this.#rules);
   }
 
   #claim(): string | undefined {
@@ -388,17 +334,16 @@ export class KeptDirectory implements KeptData {
     const fault = this.check();
     if (fault !== undefined) throw new Error(fault);
     const marker = readDirectoryMarker(state_path);
-    const { path, databases } = this;
+    const { path } = this;
     const ignore = this.patterns.map(loggedPattern);
     const is_own = marker !== undefined && isOwn(marker);
     const paths = {
       path,
       state_path,
       configured_path: this.#options.path,
-      has_adopt_flag: this.#options.has_adopt_flag,
       own_path: isWithin(this.#own_directory, path) ? relative(path, this.#own_directory) : undefined,
     };
-    return { ...paths, ignore, private_paths: this.#private_paths, databases, is_own, ...cluster() };
+    return { ...paths, ignore, private_paths: this.#private_paths, is_own, ...cluster() };
   }
 
   async promote(epoch: number): Promise<boolean> {
@@ -454,31 +399,17 @@ export class KeptDirectory implements KeptData {
   }
 
   noteEpochs(epochs: Epochs): void {
-    const { path, databases } = this.#options;
     this.#contents = contentsOf(epochs);
-    this.#replicated_databases =
-      this.#contents === 'empty' ? [] : databases.filter((one) => one !== path).map(tryResolveLinks);
   }
 
   /**
    * Called every second. `is_replica`: the directory is to follow the local replica, which is caught up.
-   * `needs_status` is false while only the databases are replicated.
    */
-  async poll(
-    is_replica: boolean,
-    pids: () => number[],
-    needs_status = true,
-    is_serving = false,
-  ): Promise<void> {
+  async poll(is_replica: boolean, pids: () => number[], is_serving = false): Promise<void> {
     const { control, cluster, is_shared, log } = this.#options;
-    if (this.keep_flags === 'databases') return;
     try {
       if (!this.#is_replicated) this.#searchFiles();
       else if (is_replica && !is_shared) await this.#follow();
-      if (!needs_status) {
-        this.#problem = undefined;
-        return;
-      }
       const status = await control.request('status', { pids: pids(), entry: cluster().entry, is_serving });
       this.#checkout.noteReport(status);
       this.#problem = this.#checkout.failure;
@@ -581,16 +512,20 @@ export class KeptDirectory implements KeptData {
     const discarded = forStatus(() => discardedDirectories(this.volume.directory), []);
     return { path: this.#options.path, files, bytes, watches, max_watches, costly, set_aside, discarded };
   }
+
+  /** As in `status`, but without reading a directory. */
+  get bytes(): number | undefined {
+    return this.#is_replicated ? this.#checkout.last?.bytes : undefined;
+  }
 }
 
-/** Whether a directory has anything to replicate, apart from empty directories and `databases`. */
-function hasFiles(top: string, rules: IgnoreRules, databases: readonly string[]): boolean {
-  const own = new Set(databases.flatMap((path) => ['', '-shm', ...JOURNALS].map((end) => path + end)));
+/** Whether a directory has anything to replicate, apart from empty directories. */
+function hasFiles(top: string, rules: IgnoreRules): boolean {
   const directories = [top];
   for (const directory of directories) {
     for (const path of list(directory).map((name) => `${directory}/${name}`)) {
       const is_ignored = rules.matches(path.slice(top.length + 1), () => isRealDirectory(path));
-      const stats = is_ignored || own.has(path) ? undefined : lstat(path);
+      const stats = is_ignored ? undefined : lstat(path);
       const type = stats && typeOf(stats);
       if (type === undefined) continue;
       if (type !== 'directory') return true;

@@ -1,8 +1,9 @@
 /**
- * Finds the proxied ports on which the program also accepts connections from other machines, and the clients
- * that use them. Responses to those clients do not wait for replication.
+ * Finds the TCP ports on which the program accepts connections from other machines, and the clients
+ * that use those of them that are also proxied. Responses to those clients do not wait for replication.
  *
- * The findings are only displayed, and a client can be missed: the kernel's table of connections is sampled,
+ * `ProgramHealth` refuses such a program, unless the user declares that the ports are blocked. The clients
+ * are only displayed, and one can be missed: the kernel's table of connections is sampled,
  * and only its beginning is read. A short connection is usually found, because it stays in that table for a
  * minute if the program closes it first.
  */
@@ -44,7 +45,7 @@ export class ExposedPorts {
   readonly #pids: () => readonly number[];
   readonly #log: Log;
   readonly #tables: SocketTables;
-  /** The sockets on `#ports` beyond loopback, and those of them that the program has. */
+  /** The sockets beyond loopback, and those of them that the program has. */
   #candidates = '';
   #exposed: readonly Row[] = [];
   /** When each remote host was last seen. */
@@ -66,6 +67,21 @@ export class ExposedPorts {
     return { addresses: [...new Set(addresses)], clients: [...this.#clients.keys()] };
   }
 
+  /** Returns why the program must not run. After a failure, the addresses stay as they were until the next call. */
+  findRefusal(): string | undefined {
+    try {
+      this.#findListeners();
+    } catch (error) {
+      this.#log('debug', 'keep-failed', `cannot search for exposed ports: ${describeError(error)}`);
+    }
+    const addresses = this.report?.addresses.join(', ');
+    return (
+      addresses &&
+      `it listens on ${addresses}, where clients bypass replication. ` +
+        'Bind it to 127.0.0.1 and use --front, or add --program-port-blocked if no other machine can write there'
+    );
+  }
+
   /** Never rejects. It does nothing if the last poll is recent or still running. */
   async poll(now_ms: number): Promise<void> {
     if (now_ms < this.#next_poll_ms) return;
@@ -81,10 +97,7 @@ export class ExposedPorts {
 
   /** The proxy or a load balancer may have the same port on another address, so the owner matters. */
   #findListeners(): void {
-    const rows = this.#tables.listeners().filter((row) => {
-      const local = addressIn(row[SOCKET.local]);
-      return this.#ports.includes(Number(local.port)) && !isLoopback(local);
-    });
+    const rows = this.#tables.listeners().filter((row) => !isLoopback(addressIn(row[SOCKET.local])));
     const candidates = rows.map((row) => row[SOCKET.inode]).join();
     if (candidates === this.#candidates) return;
     const files = this.#pids().map(this.#tables.openFilesOf);
@@ -93,16 +106,21 @@ export class ExposedPorts {
     this.#exposed = rows.filter(
       (row) =>
         files.some((open) => open?.includes(`socket:[${row[SOCKET.inode]}]`) === true) ||
-        (has_hidden && isWildcard(addressIn(row[SOCKET.local]))),
+        (has_hidden && this.#isProxied(row) && isWildcard(addressIn(row[SOCKET.local]))),
     );
     this.#candidates = candidates;
+  }
+
+  #isProxied(listener: Row): boolean {
+    return this.#ports.includes(endpointIn(listener[SOCKET.local]).port);
   }
 
   async #findClients(): Promise<Set<string>> {
     const clients = new Set<string>();
     const leftovers = new Set<string>();
+    const proxied = this.#exposed.filter((listener) => this.#isProxied(listener));
     for await (const row of this.#tables.connections()) {
-      if (!this.#exposed.some((listener) => isAcceptedBy(listener, row))) continue;
+      if (!proxied.some((listener) => isAcceptedBy(listener, row))) continue;
       const remote = addressIn(row[SOCKET.remote]);
       // The proxy and health checks are on this machine.
       if (isLoopback(remote) || remote.address === addressIn(row[SOCKET.local]).address) continue;

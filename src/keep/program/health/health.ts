@@ -3,8 +3,8 @@
  * program's local ports, quickly during the start and then every second. A port counts only if its listener
  * belongs to the program, because the writes of another process would not be replicated.
  *
- * This class only reports. Its callers admit clients while `is_listening`, end the run on `takeFailure`, and
- * treat the start as failed when `is_overdue`. A pause that this node imposes is not held against the
+ * This class only reports. Its callers admit clients while `is_listening`, end the run on `takeFailure` or
+ * `refusal`, and treat the start as failed when `is_overdue`. A pause that this node imposes is not held against the
  * program.
  */
 import type { Log } from '../../../common/logging.js';
@@ -72,6 +72,7 @@ export class ProgramHealth {
   #has_listened = false;
   #is_failure_taken = false;
   #has_ended = false;
+  #refusal: string | undefined;
 
   constructor(options: ProgramHealthOptions) {
     const { ports, program } = options;
@@ -94,7 +95,22 @@ export class ProgramHealth {
     const passes =
       this.#options.program.supervision.health === undefined ||
       (check?.has_passed === true && !check.has_failed);
-    return passes && this.#stopped_checks < STOPPED_CHECKS && this.#host !== undefined;
+    return (
+      passes &&
+      this.#refusal === undefined &&
+      this.#stopped_checks < STOPPED_CHECKS &&
+      this.#host !== undefined
+    );
+  }
+
+  /** Why the program must not run: it would respond to other machines without waiting for replication. */
+  get refusal(): string | undefined {
+    return this.#refusal;
+  }
+
+  #checkExposure(): void {
+    if (this.#options.program.supervision.is_port_blocked === true) return;
+    this.#refusal ??= this.exposed.findRefusal();
   }
 
   get #host(): LoopbackHost | undefined {
@@ -138,6 +154,7 @@ export class ProgramHealth {
     const { run, program } = this.#options;
     const check = this.#user_check;
     if (program.is_pre_start) return 'the pre-start command is running';
+    if (this.#refusal !== undefined) return `${run} is refused: ${this.#refusal}`;
     if (check?.has_failed === true || check?.has_passed === false) {
       return `the health check ${check.error === undefined ? 'has not passed yet' : `fails: ${check.error}`}`;
     }
@@ -233,6 +250,8 @@ export class ProgramHealth {
     for (const port of this.#ports) {
       if (port.host !== undefined && port.owner.isProgram(port.host) === false) port.host = undefined;
       if (port.host === undefined) await probe(port);
+      // No client is admitted between the probe and this check.
+      this.#checkExposure();
     }
     const host = this.#host;
     const settings = program.supervision.health;

@@ -7,13 +7,12 @@
  * The directory marker in `fs/directory-marker.ts` is a different file. It records when the files were
  * watched.
  */
-import { closeSync, constants, ftruncateSync, mkdirSync, openSync, readFileSync, statSync } from 'node:fs';
+import { closeSync, constants, mkdirSync, openSync, readFileSync } from 'node:fs';
 import { rename, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { pathExists, writeFullySync } from '../../../common/file-io.js';
+import { pathExists } from '../../../common/file-io.js';
 import { tryLock, tryLockRange } from '../../../journal/native-lock.js';
 import { openToUse } from '../../sqlite/database-file.js';
-import type { DatabaseFiles } from '../../sqlite/committed-state.js';
 import { markerPath } from '../../common/reserved-names.js';
 
 /**
@@ -23,7 +22,7 @@ import { markerPath } from '../../common/reserved-names.js';
  */
 export type EpochState = 'running' | 'unconfirmed' | 'stopped' | 'superseded' | 'replica';
 
-/** The contents of `DATABASE.held`: which node last used the database, and in which role. */
+/** The contents of a role marker: which node last used the files, and in which role. */
 export interface Marker {
   /** The name of the node's journal, which is unique to one data directory of one cluster. */
   readonly journal: string;
@@ -36,32 +35,20 @@ export interface Marker {
    * all nodes share this path.
    */
   readonly is_only_copy: boolean;
-  /** In the marker of a directory: whether the node ran with `--keep-adopt`. */
+  /** Whether the node ran with `--keep-adopt`. */
   readonly is_adopting?: boolean;
-  /**
-   * The node's lock file: the marker of the first database, or a name in the state directory of `--keep DIR`.
-   */
+  /** The name of the node's lock file in the state directory. */
   readonly lock: string;
-  readonly file?: StoppedFile | undefined;
   /**
-   * In the marker of a directory: the arguments of the `IgnoreRules` for the files that it does not cover.
+   * The arguments of the `IgnoreRules` for the files that it does not cover.
    */
   readonly excluded?: readonly [patterns: readonly string[], private_paths: readonly string[]];
-}
-
-/** After a shutdown: the stamps of a database and its WAL, and their copies in the store. */
-interface StoppedFile {
-  readonly stamp: string;
-  readonly wal_stamp?: string;
-  readonly stored?: DatabaseFiles;
-  /** Present instead of `wal_stamp` and `stored` in a legacy marker (`legacy/markers.ts`). */
-  readonly is_logged?: boolean;
 }
 
 /** Any user who can open the database can run `paxosd copy`, which reads the marker. */
 export const MARKER_MODE = 0o644;
 
-/** All databases of `--keep DIR` share the marker of this path in its state directory. */
+/** The role marker is that of this path in the state directory. */
 export function rolePath(state_path: string): string {
   return join(state_path, 'role');
 }
@@ -98,25 +85,7 @@ export function readMarker(database: string): Marker | undefined {
   }
 }
 
-/**
- * Updates a marker in place, because the start lock belongs to its inode. If that fails, the old state must
- * not remain: `paxosd copy` would take `running` for proof of current data. Emptying the file needs no space.
- */
-export function writeMarker(database: string, marker: Marker): void {
-  const line = Buffer.from(`${JSON.stringify(marker)}\n`);
-  const fd = openOrCreate(markerPath(database));
-  try {
-    writeFullySync(fd, line, 0);
-    ftruncateSync(fd, line.length);
-  } catch (error) {
-    ftruncateSync(fd, 0);
-    throw error;
-  } finally {
-    closeSync(fd);
-  }
-}
-
-/** Replaces a marker that is not a lock file. A failure empties it, as in `writeMarker`. */
+/** If the replacement fails, the old state must not remain, because `paxosd copy` would take `running` for proof. */
 export async function replaceMarker(path: string, marker: Marker): Promise<void> {
   const draft = `${markerPath(path)}.new`;
   try {
@@ -125,41 +94,6 @@ export async function replaceMarker(path: string, marker: Marker): Promise<void>
   } catch (error) {
     await truncate(markerPath(path));
     throw error;
-  }
-}
-
-/** A lock that shows whether other processes hold it too. */
-export class SharedLock {
-  readonly #fd: number;
-
-  constructor(readonly path: string) {
-    this.#fd = openOrCreate(path);
-  }
-
-  /** Takes the lock if necessary. */
-  isOnlyHolder(): boolean {
-    const is_only = tryLock(this.#fd);
-    tryLockRange(this.#fd, { offset: 0, length: 0 }, 'shared');
-    return is_only;
-  }
-
-  close(): void {
-    closeSync(this.#fd);
-  }
-}
-
-/**
- * Whether another node replicates `database`: it holds the lock, or has updated the marker since `since_ms`.
- * The marker alone proves nothing, because it outlives its node. `own` are the databases of this node.
- */
-export function isUsedByOtherNode(database: string, since_ms: number, own: readonly string[]): boolean {
-  try {
-    const updated_ms = Math.floor(statSync(markerPath(database)).mtimeMs);
-    if (updated_ms >= since_ms && updated_ms <= Date.now()) return true;
-    const lock = readMarker(database)?.lock ?? markerPath(database);
-    return !own.some((path) => markerPath(path) === lock) && isLocked(lock);
-  } catch {
-    return false;
   }
 }
 

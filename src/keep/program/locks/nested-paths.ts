@@ -11,7 +11,7 @@ import { dirname, join, relative } from 'node:path';
 import { WHOLE_FILE } from '../../../journal/native-lock.js';
 import { IgnoreRules } from '../../fs/ignore.js';
 import { isRealDirectory, openFile, toBytePath } from '../../fs/paths.js';
-import { NODE_LOCK, possibleStatePaths, SHARING_LOCK, USERS_LOCK } from '../../fs/state-directory.js';
+import { NODE_LOCK, possibleStatePaths, SHARING_LOCK } from '../../fs/state-directory.js';
 import { isRangeLocked } from '../../sqlite/locks.js';
 import { readMarker, rolePath } from './marker.js';
 import { replicatedPathOf, isStatePath } from '../../common/reserved-names.js';
@@ -31,20 +31,14 @@ export function whyInsideOtherNode(path: string): string | undefined {
 
 /**
  * Returns why the resolved directory `top` cannot be replicated, if that would include another node's path.
- * The node's own `databases` are exempt, because the other members still name only those during a migration.
  */
-export function whyContainsOtherNode(
-  top: string,
-  rules: IgnoreRules,
-  databases: readonly string[],
-): string | undefined {
+export function whyContainsOtherNode(top: string, rules: IgnoreRules): string | undefined {
   const directories = [top];
   for (const directory of directories) {
     for (const subdirectory of subdirectoriesOf(directory)) {
       if (isStatePath(subdirectory)) {
         const path = replicatedPathOf(subdirectory);
-        const is_own = path === top || databases.includes(path);
-        if (!is_own && isInUse(subdirectory) && !isIgnored(rules, top, path)) {
+        if (path !== top && isInUse(subdirectory) && !isIgnored(rules, top, path)) {
           return describeOverlap(path, top);
         }
       } else if (directories.length < MAX_SEARCHED_DIRECTORIES) {
@@ -77,7 +71,7 @@ function subdirectoriesOf(directory: string): string[] {
  * it.
  */
 function isInUse(state_path: string): boolean {
-  return [SHARING_LOCK, NODE_LOCK, USERS_LOCK].some((name) => {
+  return [SHARING_LOCK, NODE_LOCK].some((name) => {
     let fd: number | undefined;
     try {
       fd = openFile(toBytePath(join(state_path, name)));

@@ -18,18 +18,13 @@ const FREE_MS = 10;
 /** If they stay in use for longer, another node must run the program. */
 const MAX_FREE_MS = 3_000;
 
-/**
- * The owner of a start lock: a file lock that the program's processes inherit, and hold until the last exits.
- */
-export interface Lockable {
-  readonly lock_path: string;
-  /** Returns a descriptor with the lock, or undefined while another process holds it. */
-  lock(): number | undefined;
-}
-
 export interface StartLockOptions {
-  /** Returns the files of the current epoch: the databases or the directory. */
-  readonly files: () => Lockable;
+  /** Has the file lock that the program's processes inherit, and hold until the last exits. */
+  readonly directory: {
+    readonly lock_path: string;
+    /** Returns a descriptor with the lock, or undefined while another process holds it. */
+    lock(): number | undefined;
+  };
   readonly program: Pick<Program, 'clear'>;
   readonly run: string;
   /** The program's local ports. */
@@ -49,11 +44,11 @@ export class StartLock {
    * `isWanted` returns false. Rejects after `MAX_FREE_MS`.
    */
   async becomesFree(isWanted: () => boolean, ports = this.#options.ports): Promise<boolean> {
-    const { files, program, run } = this.#options;
+    const { directory, program, run } = this.#options;
     const late_ms = performance.now() + MAX_FREE_MS;
     let is_clear = false;
     while (isWanted()) {
-      this.#lock ??= files().lock();
+      this.#lock ??= directory.lock();
       const has_lock = this.#lock !== undefined;
       if (!is_clear) {
         const has_no_leftovers = program.clear(has_lock);
@@ -65,7 +60,7 @@ export class StartLock {
       if (performance.now() < late_ms) continue;
       const why =
         taken === undefined
-          ? `an earlier run still holds the lock on ${files().lock_path}`
+          ? `an earlier run still holds the lock on ${directory.lock_path}`
           : `${listenerOn(taken)} listens on port ${taken}`;
       throw new Error(`cannot start ${run}: ${why}. Stop that process`);
     }

@@ -12,7 +12,7 @@
  */
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { isPathError, unlessInaccessible } from '../../../common/path-errors.js';
+import { isAccessible, isPathError, unlessInaccessible } from '../../../common/path-errors.js';
 import { isWithin } from '../../fs/paths.js';
 import { tryResolveLinks } from '../../sqlite/paths.js';
 
@@ -26,6 +26,11 @@ interface Setup {
   readonly working_directory: string;
   /** The path from which the directory was last moved. */
   readonly former_path?: string | undefined;
+}
+
+/** Whether the replica in this directory has ever reached a log with a directory. */
+export function hasDirectoryRecord(replica_dir: string): boolean {
+  return isAccessible(join(replica_dir, RECORD));
 }
 
 export class DirectoryRecord {

@@ -10,8 +10,6 @@ interface Mistake {
   /** Applies to a value whose escaped characters have been replaced. */
   readonly syntax: RegExp;
   readonly text: string;
-  /** Whether a path of `--keep FILE` could well look like this. */
-  readonly may_be_path?: true;
 }
 
 const ESCAPED = /\\([ !"#',[\\\]^{}~])/g;
@@ -27,7 +25,6 @@ const MISTAKES: readonly Mistake[] = [
   {
     syntax: /^#|\s#/,
     text: 'contains a comment. Remove it, or write \\# for that character',
-    may_be_path: true,
   },
   { syntax: /^ | $/, text: 'starts or ends with a space. Remove it, or put a backslash before it' },
   {
@@ -40,37 +37,30 @@ const MISTAKES: readonly Mistake[] = [
     text:
       'contains [...], but character classes are not supported. ' +
       'Use ? or one pattern for each character, or write \\[ and \\] for brackets',
-    may_be_path: true,
   },
   {
     syntax: /\{.*,.*\}/,
     text: `contains {...}, but alternatives are not supported. ${ONE_EACH}; write \\{ and \\, for those characters`,
-    may_be_path: true,
   },
   {
     syntax: /,|\/ | \/|^\*.* \*/,
     text: `looks like several patterns. ${ONE_EACH}; put a backslash before a comma or space that is part of a name`,
-    may_be_path: true,
   },
   {
     syntax: /^\^|\\/,
     text:
       'has a backslash or "^" that is not supported. Separate names with /, ' +
       'use only the wildcards *, ** and ?, and write \\\\ or \\^ for those characters',
-    may_be_path: true,
   },
 ];
 
 /**
- * Returns why one of `values` was evidently not meant as paxosd would read it, or undefined. Unless
- * `--keep` is known to name a directory (`are_patterns`), the values may still turn out to be paths.
+ * Returns why one of `values` was evidently not meant as paxosd would read it, or undefined.
  */
-export function whyInvalidPatterns(values: readonly string[], are_patterns: boolean): string | undefined {
+export function whyInvalidPatterns(values: readonly string[]): string | undefined {
   for (const value of values) {
     const bare = value.replace(ESCAPED, '_');
-    const mistake = MISTAKES.find(
-      ({ syntax, may_be_path }) => (are_patterns || may_be_path !== true) && syntax.test(bare),
-    );
+    const mistake = MISTAKES.find(({ syntax }) => syntax.test(bare));
     if (mistake !== undefined) {
       return `--keep-ignore: "${value.replace(/\p{Cc}/gu, (one) => JSON.stringify(one).slice(1, -1))}" ${mistake.text}`;
     }

@@ -1,61 +1,15 @@
 /**
- * Classifies and validates the `--keep` arguments. There is at most one directory, and if there is one, every
- * named database is inside it. Changes are found with inotify, so the directory must be on a local file
- * system and contain no mount point that is not ignored. Nothing here changes a file.
+ * Validates the directory of `--keep`. Changes are found with inotify, so it must be on a local file system and
+ * contain no mount point that is not ignored. Nothing here changes a file.
  */
 import { statfsSync, statSync } from 'node:fs';
-import { dirname, resolve } from 'node:path';
+import { dirname } from 'node:path';
 import { isAccessible } from '../../../common/path-errors.js';
-import { OptionError } from '../../../options/options.js';
-import { MAX_FILES } from '../../common/log-entries.js';
-import { isWithin } from '../../fs/paths.js';
-import { mountPoints, resolveLinks } from '../../sqlite/paths.js';
+import { mountPoints } from '../../sqlite/paths.js';
 import { OR_IGNORE } from '../../common/errors.js';
-
-/** The `--keep` arguments, as the user wrote them. */
-export interface KeepPaths {
-  readonly databases: readonly string[];
-  /** A single path that does not exist is both the database and the directory, until the cluster decides. */
-  readonly directory: string | undefined;
-}
 
 export function isDirectory(path: string): boolean {
   return isAccessible(path) && statSync(path).isDirectory();
-}
-
-/** A path is the directory if it is one, ends with a slash, or contains another `--keep` path. */
-export function classifyKeepPaths(names: readonly string[]): KeepPaths {
-  const contains = (name: string, other: string): boolean =>
-    other !== name && isWithin(resolveLinks(other), resolveLinks(name));
-  const [directory, second] = names.filter(
-    (name) => name.endsWith('/') || isDirectory(name) || names.some((other) => contains(name, other)),
-  );
-  if (second !== undefined) {
-    throw new OptionError(
-      `--keep: ${directory} and ${second} are both directories, but only one can be replicated. ` +
-        'Name a directory that contains both, and exclude the rest with --keep-ignore',
-    );
-  }
-  const databases = names.filter((name) => name !== directory);
-  if (databases.length > MAX_FILES) {
-    throw new OptionError(`--keep: at most ${MAX_FILES} databases can be named`);
-  }
-  if (directory === undefined) {
-    return {
-      databases,
-      directory: names.length === 1 && !isAccessible(names[0] ?? '') ? names[0] : undefined,
-    };
-  }
-  if (isAccessible(resolve(directory)) && !isDirectory(directory)) {
-    throw new OptionError(`--keep: ${directory} is not a directory`);
-  }
-  const outside = databases.find((name) => !contains(directory, name));
-  if (outside !== undefined) {
-    throw new OptionError(
-      `--keep: ${outside} is outside ${directory}. Move it into that directory, or name a directory that contains both`,
-    );
-  }
-  return { databases, directory };
 }
 
 /** File systems on which inotify misses the writes of other machines or of a server process (`statfs(2)`). */

@@ -5,8 +5,8 @@
  * are hidden is reported. Never use them to decide that a replicated file is absent.
  */
 import { lstatSync, readlinkSync, statSync, type Stats } from 'node:fs';
-import { lstat } from 'node:fs/promises';
-import { basename, dirname } from 'node:path';
+import { lstat, readdir } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
 import { allProcesses, linkTarget, openFilesOf, readDescriptors } from '../../../process/processes.js';
 import { isDatabase } from '../../fs/ignore.js';
 import { isWithin, toBytePath } from '../../fs/paths.js';
@@ -33,8 +33,6 @@ const SQLITE_SUFFIX = /-(wal|shm|journal)$/;
 /** SQLite is recognized by its header. These are the usual names for bbolt, LMDB and Redis. */
 const DATABASE_NAME = /\.(db|mdb|rdb|aof)$/;
 
-type FileKind = 'databases' | 'all';
-
 export function isTransient(path: string): boolean {
   return TRANSIENT.test(path);
 }
@@ -45,7 +43,6 @@ export function isTransient(path: string): boolean {
  */
 export async function filesOpenForWriting(
   pids: readonly number[],
-  kind: FileKind,
 ): Promise<{ files: Set<string>; hidden: number[] }> {
   const files = new Set<string>();
   const hidden: number[] = [];
@@ -57,21 +54,13 @@ export async function filesOpenForWriting(
       continue;
     }
     for (const path of paths.filter((one) => one !== undefined)) {
-      const file = await writtenFile(path, kind);
+      const file = await writtenFile(path);
       if (file) files.add(file);
     }
     left -= paths.length;
     if (left === 0) break;
   }
   return { files, hidden };
-}
-
-/**
- * Returns the open files of the processes that the node may inspect. The others make a check of `--keep FILE`
- * incomplete, which `UnreplicatedFiles` reports. Withholding responses instead would stop correct programs.
- */
-export function visibleOpenFiles(pids: readonly number[]): string[] {
-  return pids.flatMap((pid) => openFilesOf(pid) ?? []);
 }
 
 /**
@@ -98,12 +87,12 @@ function writablePath(descriptor: string): string | undefined {
   return (lstatSync(descriptor).mode & 0o200) === 0 ? undefined : path;
 }
 
-async function writtenFile(path: string, kind: FileKind): Promise<string | undefined> {
+async function writtenFile(path: string): Promise<string | undefined> {
   try {
     if (!(await lstat(path)).isFile()) return undefined;
     const database = path.replace(SQLITE_SUFFIX, '');
     if (isDatabase(toBytePath(database))) return database;
-    return kind === 'databases' || TEMPORARY.test(path) ? undefined : path;
+    return TEMPORARY.test(path) ? undefined : path;
   } catch {
     // The file was deleted, or is inaccessible.
     return undefined;
@@ -121,6 +110,16 @@ export function programDirectories(pid: number | undefined, directory: string, i
   const parent = dirname(directory);
   if (!isSharedDirectory(cwd) && isWithin(parent, cwd)) return [cwd];
   return is_empty ? [parent, cwd].filter((path) => !isSharedDirectory(path)) : [];
+}
+
+/** Returns the directories outside `directory` to which its top-level links lead, as `uploads` often does. */
+export async function linkedDirectories(directory: string): Promise<string[]> {
+  const entries = await readdir(directory, { withFileTypes: true }).catch(() => []);
+  return entries
+    .filter((entry) => entry.isSymbolicLink())
+    .map(({ name }) => tryResolveLinks(join(directory, name)))
+    .filter((target) => !isWithin(target, directory) && !isSharedDirectory(target))
+    .filter((target) => statOf(target)?.isDirectory() === true);
 }
 
 /** If the process hides it, assumes the node's, which the program normally inherits. */
@@ -153,6 +152,10 @@ export function withoutParentsOf(replicated: readonly string[], ignored: readonl
 export function lastWriteOf(path: string): number {
   const wal = statOf(`${path}-wal`);
   return Math.max(statOf(path)?.mtimeMs ?? 0, wal !== undefined && wal.size > 0 ? wal.mtimeMs : 0);
+}
+
+export function isEmptyFile(path: string): boolean {
+  return statOf(path)?.size === 0;
 }
 
 /** Returns undefined if the file is missing or inaccessible. */

@@ -25,6 +25,7 @@ const NODE_ENTRIES = [
   'program-served',
   'recordings',
   'snapshots',
+  'unreplicated.json',
   'volume-id',
 ];
 const CREDENTIALS = /^http-.*\.client$/;

@@ -5,7 +5,7 @@
  * was started in `/srv/current`, a link to `v1`, with `--keep /srv/current/data/`. Once the link leads to `v2`,
  * the node replicates `v2/data`, while a program that opens `data` would still write to `v1/data`.
  *
- * At its start, the node therefore notes the routes by which the program can reach each `--keep` path: from
+ * At its start, the node therefore notes the routes by which the program can reach the `--keep` path: from
  * its working directory, and through the paths in `--run`. `choose` then selects a working directory in which
  * all routes still lead there. That is normally the node's own, and in the example it is `v2`. If there is
  * none, the node is ineligible.
@@ -44,14 +44,11 @@ export class ProgramPaths {
   readonly #own: string | undefined;
   readonly #routes: readonly Route[];
 
-  /** `kept` are the absolute `--keep` paths, with their links unresolved. */
-  constructor(kept: readonly string[], run: string) {
+  /** `configured` is the absolute `--keep` path, with its links unresolved. */
+  constructor(configured: string, run: string) {
     const own = unlessInaccessible(() => process.cwd(), undefined);
     this.#own = own;
-    this.#routes = kept.flatMap((configured) => [
-      ...(own === undefined ? [] : routesFrom(own, configured)),
-      ...routesIn(run, configured),
-    ]);
+    this.#routes = [...(own === undefined ? [] : routesFrom(own, configured)), ...routesIn(run, configured)];
   }
 
   choose(): ProgramPlace {

@@ -38,6 +38,8 @@ export interface Supervision {
   readonly variables?: Readonly<Record<string, string>> | undefined;
   /** Files with further variables, as for `readEnvironmentFiles`. Replication or `pre_start` may change them. */
   readonly environment_files?: readonly string[] | undefined;
+  /** The user has declared that no other machine can connect to the program's own ports. */
+  readonly is_port_blocked?: boolean | undefined;
   /** The address under which users reach the program. */
   readonly public_url?: string | undefined;
   readonly health?: HealthCheckSettings | undefined;

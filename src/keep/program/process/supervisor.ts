@@ -62,17 +62,6 @@ type Launch = Pick<
   'file' | 'args' | 'pipes' | 'has_input' | 'inherited' | 'namespace'
 > & { readonly user?: User | undefined; readonly variables?: Readonly<Record<string, string>> };
 
-/** Called after a command has exited. */
-export type CommandEnd = () => Promise<void>;
-
-interface StartHooks {
-  readonly unlock?: () => void;
-  /** Called before the pre-start command starts. */
-  readonly beginCommand?: () => CommandEnd;
-  /** Called before the program itself starts. */
-  readonly beforeProgram?: CommandEnd;
-}
-
 /**
  * How long a restart waits for the last output. Only a descendant that keeps the pipes open makes it wait
  * that long.
@@ -146,6 +135,20 @@ export class Program {
     return undefined;
   }
 
+  /**
+   * Returns why the program's variables cannot be read here, or undefined. A file that `isReplicated` arrives with
+   * the checkout. The pre-start command can supply none, because it needs the variables itself.
+   */
+  variablesFault(isReplicated: (path: string) => boolean): string | undefined {
+    const files = this.supervision.environment_files ?? [];
+    try {
+      readEnvironmentFiles(files.filter((file) => !isReplicated(file.replace(/^-/, ''))));
+      return undefined;
+    } catch (error) {
+      return `${describeError(error)}. Install it on every machine`;
+    }
+  }
+
   #check(command: CommandOptions): Promise<CheckedCommand> {
     return checkCommand(this.inContext(command));
   }
@@ -172,14 +175,10 @@ export class Program {
    * Runs the pre-start command, and then the program. Their processes inherit `lock`, which `unlock` closes
    * afterwards. Calls `onEnded` once, even if the start fails. Resolves when the first of them has started.
    */
-  async start(
-    lock: number,
-    onEnded: (reason: string) => void,
-    { unlock, ...hooks }: StartHooks = {},
-  ): Promise<void> {
+  async start(lock: number, onEnded: (reason: string) => void, unlock?: () => void): Promise<void> {
     this.#is_ending = false;
     await new Promise<void>((onStarted) => {
-      void this.#startAll(lock, onStarted, hooks)
+      void this.#startAll(lock, onStarted)
         .catch((error: unknown) => `could not be started: ${describeError(error)}`)
         .then(async (started) => {
           unlock?.();
@@ -194,30 +193,20 @@ export class Program {
   }
 
   /** Returns the program's processes, or why it did not start. */
-  async #startAll(
-    lock: number,
-    onPreStart: () => void,
-    { beginCommand, beforeProgram }: StartHooks,
-  ): Promise<SupervisedProcess | string> {
+  async #startAll(lock: number, onPreStart: () => void): Promise<SupervisedProcess | string> {
     if (this.#pre_start !== undefined) {
       const { command } = this.#pre_start;
       this.#is_pre_start = true;
       this.#log('info', 'keep-pre-start', `running the pre-start command ${command}`);
-      const endCommand = beginCommand?.();
-      try {
-        const started = await this.#startOne(this.#pre_start, lock);
-        if (typeof started === 'string') return started;
-        onPreStart();
-        const { code } = await started.exited;
-        if (code !== 0) {
-          return `was not started: the pre-start command ${command} ${await this.#describeExit(started)}`;
-        }
-      } finally {
-        await endCommand?.();
+      const started = await this.#startOne(this.#pre_start, lock);
+      if (typeof started === 'string') return started;
+      onPreStart();
+      const { code } = await started.exited;
+      if (code !== 0) {
+        return `was not started: the pre-start command ${command} ${await this.#describeExit(started)}`;
       }
       this.#is_pre_start = false;
     }
-    await beforeProgram?.();
     return this.#startOne(this.#run, lock);
   }
 

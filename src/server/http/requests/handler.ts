@@ -9,13 +9,14 @@
  * Invariants:
  *
  * - The body is read only after these checks have passed.
+ * - A write is not sent to the cluster if its client has disconnected.
  * - An error from the cluster states whether the request may have been executed. For a write that was sent,
  *   it includes the idempotency key with which the client can retry safely.
  * - An event stream is authorized again before each chunk, because a token can expire or be revoked.
  */
 import { addAbortListener } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { Answer as Reply, News, RequestError } from 'paxosd/client';
+import type { Answer as Reply, WatchEvent, RequestError } from 'paxosd/client';
 import type { Role } from '../../../keys/roles.js';
 import { allowed, type Answer, type ClientAccess, type RequestRoutes } from '../routes.js';
 import { Bodies } from './body.js';
@@ -24,6 +25,8 @@ import { eventStream, lastEntry, NO_EVENTS, wantsEvents, type WatchUpdate } from
 import type { OpenStreams } from './open-streams.js';
 import type { Key, RequestForwarder } from './request-forwarder.js';
 import { refused, statusOf, wantsText, write, type Answered, type Outcome, type Refused } from './outcome.js';
+import { whyUnsupported } from './unsupported.js';
+import { afterPolling } from '../../../net/common/after-polling.js';
 import { whyNotFromPage, whyNotUnderName } from '../cross-site.js';
 
 export interface RequestHandlerOptions {
@@ -49,6 +52,8 @@ interface RequestContext {
   readonly name: string;
   /** Aborted when the client disconnects. */
   readonly signal: AbortSignal;
+  /** False as soon as the client's end of the connection has arrived, which precedes `signal`. */
+  readonly isConnected: () => boolean;
   /** Registers the request as an event stream. Returns the reason if there is no room for it. */
   readonly openStream: () => string | undefined;
   /** Set for a watch: the entry of the last event that the client received, or null if it has none. */
@@ -118,6 +123,8 @@ export class RequestHandler implements RequestRoutes {
     if (denial !== undefined) return write(refused(403, 'not-allowed', denial), as_text);
     const { forwarder } = this.#options;
     if (forwarder === undefined) return write(CLOSED, as_text);
+    const unsupported = whyUnsupported(request);
+    if (unsupported !== undefined) return write(refused(400, 'unsupported', unsupported), as_text);
     const { max_open = MAX_OPEN } = this.#options;
     if (this.#open >= max_open) {
       return write(
@@ -135,7 +142,9 @@ export class RequestHandler implements RequestRoutes {
       if (key === 'none') return write(NO_KEY, as_text);
       const since = watchedSince(request);
       const openStream = (): string | undefined => this.#options.streams.add(gone);
-      const context = { forwarder, body, key, name, right, signal: gone.signal, openStream, since };
+      const isConnected = (): boolean => request.socket.readable;
+      const { signal } = gone;
+      const context = { forwarder, body, key, name, right, signal, isConnected, openStream, since };
       const answer = write(await action.act(context), as_text);
       if (typeof answer.body === 'string') return answer;
       return { ...answer, body: takeWhile(answer.body, () => refusalTo(action.role) === undefined) };
@@ -228,14 +237,14 @@ async function readName(context: RequestContext): Promise<Outcome> {
 async function watch(
   { forwarder, right, signal, openStream, since = null }: RequestContext,
   value: string,
-  read: (event: News) => WatchUpdate | undefined,
+  read: (event: WatchEvent) => WatchUpdate | undefined,
 ): Promise<Outcome> {
   if (since !== null && typeof since !== 'number') return since;
   const full = openStream();
   if (full !== undefined) return since !== null ? { stream: NO_EVENTS } : refused(503, 'overloaded', full);
   const all = forwarder.watch(value, right, signal, since ?? 0);
   if (since !== null) {
-    const restart = (): AsyncIterable<News> => forwarder.watch(value, right, signal, 0);
+    const restart = (): AsyncIterable<WatchEvent> => forwarder.watch(value, right, signal, 0);
     return { stream: eventStream(mapUpdates(unlessRestored(all, restart), read)) };
   }
   try {
@@ -262,9 +271,9 @@ async function watch(
  * backup.
  */
 async function* unlessRestored(
-  all: AsyncIterable<News>,
-  restart: () => AsyncIterable<News>,
-): AsyncGenerator<News, void> {
+  all: AsyncIterable<WatchEvent>,
+  restart: () => AsyncIterable<WatchEvent>,
+): AsyncGenerator<WatchEvent, void> {
   try {
     yield* all;
   } catch (error) {
@@ -274,8 +283,8 @@ async function* unlessRestored(
 }
 
 async function* mapUpdates(
-  all: AsyncIterable<News>,
-  read: (event: News) => WatchUpdate | undefined,
+  all: AsyncIterable<WatchEvent>,
+  read: (event: WatchEvent) => WatchUpdate | undefined,
 ): AsyncGenerator<WatchUpdate, void> {
   for await (const event of all) {
     const update = read(event);
@@ -336,7 +345,16 @@ function decodeName(name: string): string | undefined {
   }
 }
 
-function log({ forwarder, key, signal }: RequestContext, value: string): Promise<Answered | Refused> {
+const ABANDONED = refused(408, 'too-slow', 'the client closed its connection before the request was served');
+
+async function log(
+  { forwarder, key, signal, isConnected }: RequestContext,
+  value: string,
+): Promise<Answered | Refused> {
+  // After a pause of this node, the end of the connection may be queued directly behind the request. The client
+  // has then retried elsewhere, and this late copy would undo its later writes.
+  await new Promise<void>((resolve) => afterPolling(resolve));
+  if (!isConnected()) return ABANDONED;
   const send = () =>
     key === undefined ? forwarder.request(value, signal) : forwarder.requestOnce(key, value);
   return outcomeOf(send, key === undefined ? 'write' : 'keyed');

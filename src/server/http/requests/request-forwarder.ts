@@ -15,7 +15,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Right } from './node-credentials.js';
-import type { Answer, Client, News, RequestError, Session } from 'paxosd/client';
+import type { Answer, Client, WatchEvent, RequestError, Session } from 'paxosd/client';
 
 /** Identifies a request permanently by its session and request number (spec.md, "Sessions"). */
 export interface Key {
@@ -40,7 +40,7 @@ export interface RequestForwarder {
    * Yields the response to a read and each change of it until `signal` aborts. `entry` is the minimum log
    * position; if it is set, the watch never times out.
    */
-  watch(value: string, right: Right, signal: AbortSignal, entry: number): AsyncGenerator<News, void>;
+  watch(value: string, right: Right, signal: AbortSignal, entry: number): AsyncGenerator<WatchEvent, void>;
   /** Opens a new session and returns its ID. */
   newSession(): Promise<number>;
   close(): void;
@@ -111,7 +111,12 @@ export class ClusterForwarder implements RequestForwarder {
     return this.#requestAsSelf(right, (client) => client.read(value, { signal, anywhere: true }));
   }
 
-  async *watch(value: string, right: Right, signal: AbortSignal, entry: number): AsyncGenerator<News, void> {
+  async *watch(
+    value: string,
+    right: Right,
+    signal: AbortSignal,
+    entry: number,
+  ): AsyncGenerator<WatchEvent, void> {
     const shared = await this.#ownClient(right);
     shared.users++;
     try {

@@ -4,7 +4,6 @@
  */
 import type { MemberList } from '../../../cluster/members/member-list.js';
 import type { SelfReport } from '../self-report.js';
-import { retryNote } from '../shared-settings.js';
 import { placementNote } from './failover-problems.js';
 import { untriedNote } from './program-problems.js';
 
@@ -21,8 +20,6 @@ const NOTES = {
   placement: ({ list, reports, primary, has_key }) => placementNote(list, reports, primary, has_key),
   /** Names the voters that have not run the program, with the command to try it. */
   untried: ({ list, has_key }) => untriedNote(list, has_key),
-  /** Names the nodes in HTTP mode that lack `--front-retry`. */
-  default_retry: ({ reports }) => retryNote(reports.values()),
 } satisfies Record<string, (inputs: NoteInputs) => string | undefined>;
 
 export type NoteName = keyof typeof NOTES;

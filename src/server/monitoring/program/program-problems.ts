@@ -107,7 +107,17 @@ export function unreplicatedDatabases(reports: Reports): Problem[] {
   });
 }
 
-/** An exposed port alone is only a note, because a firewall or a container may keep all clients from it. */
+export function unreplicatedFiles(reports: Reports): Problem[] {
+  return programsIn(reports).flatMap((program) => {
+    const { member, unreplicated } = program;
+    const files = unreplicated?.files ?? [];
+    if (hasEmptyDirectory(program) || files.length === 0) return [];
+    const text = `Files were written on node ${member} but are not replicated: ${listed(files)}.`;
+    return [{ text, advice: importAdvice(member) }];
+  });
+}
+
+/** A program runs on an exposed port only with `--program-port-blocked`. A remote client disproves that. */
 export function bypassedProxy(reports: Reports): Problem[] {
   return programsIn(reports).flatMap(({ member, exposed }) => {
     if (exposed === undefined || exposed.clients.length === 0) return [];

@@ -90,7 +90,6 @@ export const programStatus: Reader<KeptStatus | null> = orNull(
       volume_problem: ignored,
       holds_requests: ignored,
       awaited_primary: ignored,
-      set_aside: ignored,
     }),
   ),
 );

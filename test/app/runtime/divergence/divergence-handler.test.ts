@@ -9,7 +9,7 @@ import { MemoryRecord } from '../memory-record.js';
 class Harness {
   readonly record = new MemoryRecord();
   readonly done: string[] = [];
-  leads = false;
+  has_finding = false;
   readonly divergence: DivergenceHandler;
 
   constructor(...sent: readonly string[]) {
@@ -20,16 +20,17 @@ class Harness {
         dispatch: (event) => {
           if (event.type === 'app-attached') {
             this.done.push(event.reads_suspended === true ? 'no reads' : 'reads');
-          } else if (event.type === 'app-busy') {
-            this.done.push(event.busy ? 'lower priority' : 'normal priority');
+          } else if (event.type === 'app-doubted') {
+            const doubt = event.is_doubted ? 'doubted' : 'trusted';
+            this.done.push(event.from === undefined ? doubt : `forgets the responses from ${event.from}`);
           } else this.done.push(event.type);
         },
       },
-      leads: () => this.leads,
+      hasFinding: () => this.has_finding,
       done: () => entry(sent.length),
       version: () => undefined,
       reload: () => this.done.push('restarts'),
-      onChanged: () => this.done.push('another version'),
+      onDiverged: () => undefined,
       log: (level, code) => this.done.push(`${level} ${code}`),
     });
   }
@@ -51,35 +52,31 @@ class Harness {
 describe('an application whose responses differ from those that clients received', () => {
   it('is restarted, and then withholds its responses if it repeats the same difference', async () => {
     const harness = new Harness('a', 'b');
-    harness.leads = true;
     expect(await harness.run('a', 'x', 'new')).to.deep.equal(['a']);
-    expect(harness.actions).to.deep.equal([
-      'reads',
-      'no reads',
-      'lower priority',
-      'warn app-diverged',
-      'restarts',
-    ]);
-    expect(harness.divergence.changed_at).to.equal(undefined);
+    expect(harness.actions).to.deep.equal(['reads', 'doubted', 'no reads', 'warn app-diverged', 'restarts']);
     harness.divergence.detached();
     expect(await harness.run('a', 'x', 'new')).to.deep.equal(['a']);
-    expect(harness.actions).to.deep.equal([
-      ...['reads', 'no reads', 'lower priority', 'error app-changed', 'app-failed', 'another version'],
-    ]);
-    expect(harness.divergence.changed_at).to.equal(1);
+    expect(harness.actions).to.deep.equal(['no reads', 'error app-changed']);
   });
 
-  it('keeps serving with a lower election priority if its responses are nondeterministic', async () => {
+  it('withholds its responses if they are nondeterministic', async () => {
     const harness = new Harness('a', 'b');
     await harness.run('a', 'x');
     harness.divergence.detached();
     expect(harness.actions).to.include('restarts');
-    expect(await harness.run('a', 'y', 'new')).to.deep.equal(['a', 'y', 'new']);
-    expect(harness.actions).to.deep.equal(['no reads', 'lower priority', 'error app-diverged']);
-    harness.leads = true;
+    expect(await harness.run('a', 'y', 'new')).to.deep.equal(['a']);
+    expect(harness.actions).to.deep.equal(['no reads', 'error app-diverged']);
+  });
+
+  it('serves no read while an audit has put its state in doubt', async () => {
+    const harness = new Harness('a');
+    await harness.run('a');
+    harness.has_finding = true;
     harness.divergence.reassess();
-    expect(harness.actions, 'the node became leader anyway').to.deep.equal(['reads', 'normal priority']);
-    expect(harness.divergence.changed_at).to.equal(undefined);
+    expect(harness.actions).to.deep.equal(['reads', 'doubted', 'no reads']);
+    harness.has_finding = false;
+    harness.divergence.reassess();
+    expect(harness.actions).to.deep.equal(['trusted', 'reads']);
   });
 
   it('returns to normal if its responses match after the restart', async () => {
@@ -88,7 +85,7 @@ describe('an application whose responses differ from those that clients received
     harness.divergence.detached();
     expect(harness.actions).to.include('restarts');
     expect(await harness.run('a', 'b')).to.deep.equal(['a', 'b']);
-    expect(harness.actions).to.deep.equal(['no reads', 'lower priority', 'reads', 'normal priority']);
+    expect(harness.actions).to.deep.equal(['no reads', 'trusted', 'reads']);
   });
 
   it("is also restarted if it differs from the current leader's response", async () => {
@@ -96,6 +93,9 @@ describe('an application whose responses differ from those that clients received
     await harness.run('a', 'b');
     harness.divergence.differ(differenceAt(entry(1), 'b'));
     await Promise.resolve();
-    expect(harness.actions).to.include('restarts').and.include('no reads');
+    expect(harness.actions)
+      .to.include('restarts')
+      .and.include('no reads')
+      .and.include('forgets the responses from 1');
   });
 });

@@ -48,16 +48,16 @@ describe('checking responses against recorded digests', () => {
     expect(check.verify(entry(0), '')).to.equal('suspected');
   });
 
-  it('keeps using an application whose responses differ between runs', () => {
+  it('blocks an application whose responses differ between runs', () => {
     for (const second of [
       ['a', 'z', 'y'],
       ['w', 'x', 'y'],
     ]) {
       const check = checkRuns(sent, ['a', 'x', 'y'], second);
-      expect(check).to.deep.include({ verdict: 'nondeterministic', may_answer: true });
+      expect(check).to.deep.include({ verdict: 'nondeterministic', may_answer: false });
     }
     const odd = checkRuns(sent, ['a', 'x', 'c'], ['a', 'b', 'x'], ['x', 'b', 'c']);
-    expect(odd, 'some responses match').to.deep.include({ verdict: 'nondeterministic', may_answer: true });
+    expect(odd, 'some responses match').to.deep.include({ verdict: 'nondeterministic', may_answer: false });
   });
 
   it('clears the verdict when a later run matches or starts after the differing entry', () => {

@@ -5,10 +5,10 @@ import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { MessageType } from '../../../../src/core/types/message.js';
 import type { AppListener } from '../../../../src/app/runtime/runner/app-run.js';
 import { openOwnerCheckedListener } from '../../../../src/app/runtime/runner/owner-checked-listener.js';
-import { ownerIn, ownerOf, userNumber } from '../../../../src/process/owner.js';
+import { ANY_USER, ownerIn, ownerOf, userNumber } from '../../../../src/process/owner.js';
 import { Inbox } from '../../../net/support.js';
 import { buildMutant, expectInTable, type SourcePatch } from '../../../support/build-mutant.js';
-import { itUnless, lacksRoot, lacksUserSwitch } from '../../../support/skipping.js';
+import { itUnless, lacksRoot } from '../../../support/skipping.js';
 
 const noop = (): void => undefined;
 
@@ -61,7 +61,7 @@ describe('an application that runs as another user', () => {
     [undefined, []],
   ] as const) {
     const title = app_user === undefined ? 'is rejected without --app-user' : 'is accepted with --app-user';
-    itUnless(lacksRoot() ?? lacksUserSwitch())(title, async () => {
+    itUnless(lacksRoot())(title, async () => {
       const events: string[] = [];
       const closed = new Inbox<unknown>('closed connections');
       const listener = await openOwnerCheckedListener(app_user)(
@@ -94,7 +94,7 @@ describe('an application that runs as another user', () => {
 type Owning = typeof import('../../../../src/app/runtime/runner/owner-checked-listener.js') &
   typeof import('../../../../src/process/owner.js');
 
-const right: Owning = { openOwnerCheckedListener, ownerIn, ownerOf, userNumber };
+const right: Owning = { ANY_USER, openOwnerCheckedListener, ownerIn, ownerOf, userNumber };
 
 /**
  * Registers as the application, and returns the listener's events and response. `find` determines the socket's owner.
@@ -134,6 +134,9 @@ const onlyOwnProcesses: Detector = async (owning) => {
   const other = await register(owning, () => Promise.resolve(54_321));
   expect(other.events).to.eql([]);
   expect(other.response).to.match(/not-allowed/);
+  const unknown = await register(owning, () => Promise.reject(new Error('no /proc')));
+  expect(unknown.events).to.eql([]);
+  expect(unknown.response).to.match(/not-allowed/);
 };
 
 /** The kernel lists a closed connection as owned by root. */

@@ -39,11 +39,22 @@ describe("the program's ports beyond loopback", () => {
     );
   }
 
-  it('exclude loopback, other ports, and the same port of another process such as the proxy', async () => {
-    const ports = watch(listener('127.0.0.1:8000'), listener('0.0.0.0:9000'), listener('10.0.0.1:8000', '8'));
+  it('exclude loopback, and the ports of other processes such as the proxy', async () => {
+    const ports = watch(
+      listener('127.0.0.1:8000'),
+      listener('0.0.0.0:9000', '9'),
+      listener('10.0.0.1:8000', '8'),
+    );
     connections = [row('10.0.0.1:8000', '10.0.0.9:40000', 'established')];
     await ports.poll(0);
     expect(ports.report).to.equal(undefined);
+  });
+
+  it('include a port that is not proxied, whose clients are not reported', async () => {
+    const ports = watch(listener('127.0.0.1:8000'), listener('0.0.0.0:2222'));
+    connections = [row('10.0.0.1:2222', '10.0.0.9:40000', 'established')];
+    await ports.poll(0);
+    expect(ports.report).to.eql({ addresses: ['0.0.0.0:2222'], clients: [] });
   });
 
   it('have no clients in a container that does not publish them', async () => {

@@ -51,16 +51,10 @@ const LAYOUTS: Readonly<Record<string, Layout>> = {
     keep: 'kept',
     expected: 'v2',
   },
-  'follows it to a database that does not exist yet': {
+  'follows it to a directory that does not exist yet': {
     before: RELEASES,
     change: UPGRADE,
-    keep: 'current/data/app.db',
-    expected: 'v2',
-  },
-  'follows it to a hard link of a database, which has another WAL': {
-    before: `${RELEASES}; touch v1/data/app.db`,
-    change: `ln v1/data/app.db v2/data; ${UPGRADE}`,
-    keep: 'current/data/app.db',
+    keep: 'current/data/new',
     expected: 'v2',
   },
   'stays in the old release with a shared data directory': {
@@ -205,7 +199,7 @@ describe("keep: the program's paths after a link or mount has changed", () => {
     const top = realpathSync(directory());
     shell(before);
     process.chdir(join(top, cwd));
-    const paths = new ProgramPaths([join(top, keep)], run.replace('TOP', top));
+    const paths = new ProgramPaths(join(top, keep), run.replace('TOP', top));
     expect(paths.choose(), 'at the start').to.include({ working_directory: undefined, fault: undefined });
     shell(change);
     const { working_directory, fault } = paths.choose();
@@ -218,7 +212,7 @@ describe("keep: the program's paths after a link or mount has changed", () => {
   it("notices within an epoch that a link to the program's file leads to another release", () => {
     const top = realpathSync(directory());
     shell(`${RELEASES}; mkdir data; touch v1/app v2/app; ln -s v1/app app`);
-    const { aliases } = new ProgramPaths([join(top, 'v1/data')], join(top, 'app')).choose();
+    const { aliases } = new ProgramPaths(join(top, 'v1/data'), join(top, 'app')).choose();
     expect(aliases.some(hasDiverged)).to.equal(false);
     shell('rm app');
     expect(aliases.some(hasDiverged), 'while the link is missing').to.equal(false);

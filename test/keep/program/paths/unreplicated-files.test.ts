@@ -5,7 +5,9 @@ import {
   mkdirSync,
   openSync,
   closeSync,
+  renameSync,
   rmSync,
+  statSync,
   symlinkSync,
   truncateSync,
   utimesSync,
@@ -14,7 +16,11 @@ import {
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { isSharedDirectory } from '../../../../src/keep/program/paths/outside-files.js';
-import { UnreplicatedFiles } from '../../../../src/keep/program/paths/unreplicated-files.js';
+import {
+  UnreplicatedFiles,
+  type UnreplicatedFilesOptions,
+} from '../../../../src/keep/program/paths/unreplicated-files.js';
+import { eventually } from '../../../support/process.js';
 import { useTempDirectory } from '../../../support/temp-directory.js';
 
 const MINUTE_MS = 60_000;
@@ -56,44 +62,52 @@ describe('keep: the warning about unreplicated data', () => {
     }
   }
 
+  /** Starts the search for a program whose `--keep` is `keep`. */
+  function start(keep: string, options: Partial<UnreplicatedFilesOptions> = {}, is_first = false): void {
+    mkdirSync(file(keep), { recursive: true });
+    unreplicated = new UnreplicatedFiles({
+      run: 'notes.py',
+      ...probes,
+      directory: file(keep),
+      replica_dir: file('nodes/node-1/kept'),
+      log: (_level, _code, text) => lines.push(text),
+      ...options,
+    });
+    unreplicated.started(is_first);
+  }
+
+  const reported = (): string[] => lines.map((line) => line.split(' is not replicated')[0] ?? '');
+
+  /** Polls while a program runs in the parent of the replicated directory. */
+  const pollInParent = (after_ms = 0): Promise<void> =>
+    withOpen([], '.', () => unreplicated.poll(Date.now() + after_ms));
+
   beforeEach(() => {
     is_idle = false;
     is_empty = false;
     lines = [];
     pids = [];
-    unreplicated = new UnreplicatedFiles({
-      ...{
-        run: 'notes.py',
-        ...probes,
-        files: [file('data.db'), file('log.db')],
-        names: ['notes/data.db', 'notes/log.db'],
-      },
-      ...{ replica_dir: file('nodes/node-1/kept'), log: (_level, _code, text) => lines.push(text) },
-    });
   });
   afterEach(() => {
     unreplicated.ended();
   });
 
-  it('covers outbound calls at the first start, and each file written next to the database once', async () => {
+  it('covers outbound calls at the first start, and each file written next to the directory once', async () => {
     write('notes.py', -1_000);
-    unreplicated.started(true);
+    start('files', {}, true);
     expect(lines.splice(0)).to.eql([
       'email and other outbound calls of notes.py do not wait for replication',
     ]);
-    for (const name of ['data.db', 'data.db-wal', 'data.db.held', 'log.db', 'log.db-wal']) write(name);
     for (const name of ['nodes', '__pycache__']) mkdirSync(file(name));
-    await unreplicated.poll(Date.now());
+    for (const name of ['files/data.db', '__pycache__/notes.pyc']) write(name);
+    await pollInParent();
     expect(lines).to.eql([]);
     write('uploads');
     // A slow scan postpones the next one.
-    await unreplicated.poll(Date.now() + 60 * MINUTE_MS);
-    await unreplicated.poll(Date.now() + 120 * MINUTE_MS);
-    expect(lines.splice(0)).to.eql([
-      'notes/uploads is not replicated: after a failover it is missing or outdated',
-    ]);
+    await pollInParent(60 * MINUTE_MS);
+    await pollInParent(120 * MINUTE_MS);
     unreplicated.started(false);
-    expect(lines).to.eql([]);
+    expect(reported()).to.eql([file('uploads')]);
   });
 
   it('omits a file to which a shell has redirected the output of any process', async () => {
@@ -103,10 +117,10 @@ describe('keep: the warning about unreplicated data', () => {
     closeSync(output);
     try {
       await once(other, 'spawn');
-      unreplicated.started(false);
+      start('files');
       for (const name of ['node.out', 'upload']) write(name);
-      await unreplicated.poll(Date.now());
-      expect(lines).to.eql(['notes/upload is not replicated: after a failover it is missing or outdated']);
+      await pollInParent();
+      expect(reported()).to.eql([file('upload')]);
     } finally {
       other.kill();
     }
@@ -117,37 +131,34 @@ describe('keep: the warning about unreplicated data', () => {
     try {
       tee.stdin.write('started');
       await once(tee.stdout, 'data');
-      unreplicated.started(false);
+      start('files');
       for (const name of ['node.out', 'upload']) write(name);
-      await withOpen(['upload'], '.', () => {
-        pids = [];
-        return unreplicated.poll(Date.now());
-      });
-      expect(lines).to.eql(['notes/upload is not replicated: after a failover it is missing or outdated']);
+      await withOpen(['upload'], '.', () => pollInParent());
+      expect(reported()).to.eql([file('upload')]);
     } finally {
       tee.kill();
     }
   });
 
   it('continues the search after an entry that is not a regular file', async () => {
-    unreplicated.started(false);
+    start('files');
     symlinkSync(directory(), file('link'));
     const later = new Date(Date.now() + MINUTE_MS);
     lutimesSync(file('link'), later, later);
     write('upload');
-    await unreplicated.poll(Date.now());
-    expect(lines.map((line) => line.split(' ')[0])).to.have.members(['notes/link', 'notes/upload']);
+    await pollInParent();
+    expect(reported()).to.have.members(['link', 'upload'].map(file));
   });
 
   for (const cwd of ['project', 'elsewhere']) {
-    it(`covers files outside the directory of --keep DIR, with the working directory ${cwd}`, async () => {
+    it(`covers files outside the directory, with the working directory ${cwd}`, async () => {
       for (const name of ['project/files', 'project/media', 'elsewhere']) {
         mkdirSync(file(name), { recursive: true });
       }
       const databases = ['project/files/kept.db', 'outside.db', 'read-only.db'];
       for (const name of databases) writeFileSync(file(name), 'SQLite format 3\0');
       await withOpen(databases, cwd, async () => {
-        unreplicated.started(false, file('project/files'));
+        start('project/files');
         for (const name of [
           ...databases.map((one) => `${one}-wal`),
           'project/media/photo',
@@ -157,27 +168,17 @@ describe('keep: the warning about unreplicated data', () => {
         }
         await unreplicated.poll(Date.now() + MINUTE_MS);
       });
-      const reported = [...(cwd === 'project' ? ['project/media/photo'] : []), 'outside.db'];
-      expect(lines.map((line) => line.split(' is not replicated')[0])).to.eql(reported.map(file));
+      const expected = [...(cwd === 'project' ? ['project/media/photo'] : []), 'outside.db'];
+      expect(reported()).to.eql(expected.map(file));
       expect(lines[0]).to.include('Importing unreplicated data');
     });
   }
 
   it('is logged although an ignore pattern also names a parent of the directory', async () => {
-    mkdirSync(file('files'));
-    unreplicated = new UnreplicatedFiles({
-      run: 'notes.py',
-      ...probes,
-      files: [],
-      ignored: [directory(), file('cache.db')],
-      names: [],
-      replica_dir: file('node/kept'),
-      log: (_level, _code, text) => lines.push(text),
-    });
     const databases = ['outside.db', 'cache.db'];
     for (const name of databases) writeFileSync(file(name), 'SQLite format 3\0');
     await withOpen(databases, '.', async () => {
-      unreplicated.started(false, file('files'));
+      start('files', { ignored: [directory(), file('cache.db')] });
       for (const name of databases) write(`${name}-wal`);
       await unreplicated.poll(Date.now());
     });
@@ -190,10 +191,7 @@ describe('keep: the warning about unreplicated data', () => {
   ] as const) {
     it(`names the program's files in a --data-dir inside the directory (local cluster: ${is_shared})`, async () => {
       mkdirSync(file(replica_dir), { recursive: true });
-      const log = (_level: string, _code: string, text: string) => void lines.push(text);
-      const paths = { files: [], names: [], replica_dir: file(replica_dir), is_shared };
-      unreplicated = new UnreplicatedFiles({ run: 'notes.py', ...probes, ...paths, log });
-      unreplicated.started(false, directory());
+      start('.', { replica_dir: file(replica_dir), is_shared });
       for (const name of ['1', '../identity.json', '../members.json.123']) write(join(replica_dir, name));
       for (const name of ['replicated.db', 'data/app.db', 'data/upload']) write(name);
       await unreplicated.poll(Date.now());
@@ -213,7 +211,7 @@ describe('keep: the warning about unreplicated data', () => {
 
     beforeEach(() => {
       for (const name of ['site/data', 'site/dta', 'code']) mkdirSync(file(name), { recursive: true });
-      unreplicated.started(false, file('site/dta'));
+      start('site/dta');
     });
 
     it("searches a service's home directory, but no directory that many programs share", () => {
@@ -232,6 +230,155 @@ describe('keep: the warning about unreplicated data', () => {
       is_idle = true;
       await poll('code');
       expect(unreplicated.paths).to.equal(undefined);
+    });
+
+    it('counts any file while the directory is empty, and searches before each response', async () => {
+      is_empty = true;
+      await withOpen([], 'site', () => unreplicated.search());
+      expect([unreplicated.findData(), unreplicated.needs_search]).to.eql([undefined, true]);
+      write('site/data/notes.txt');
+      await withOpen([], 'site', () => unreplicated.search());
+      expect(unreplicated.findData()).to.eql({ file: file('site/data/notes.txt'), is_in_use: false });
+      is_empty = false;
+      expect([unreplicated.findData(), unreplicated.needs_search]).to.eql([undefined, false]);
+    });
+
+    it('counts a database that changes three times within a minute', async () => {
+      write('site/other.db');
+      await poll();
+      expect(unreplicated.paths?.databases).to.eql([file('site/other.db')]);
+      for (const after_ms of [2_000, 3_000]) {
+        write('site/other.db', after_ms);
+        expect(unreplicated.findData()).to.equal(undefined);
+      }
+      write('site/other.db', 4_000);
+      expect(unreplicated.findData()).to.eql({ file: file('site/other.db'), is_in_use: true });
+      rmSync(file('site/other.db'));
+      expect(unreplicated.findData()).to.equal(undefined);
+    });
+
+    for (const [title, change] of Object.entries<(i: number) => void>({
+      'is overwritten every five minutes': (i) => write('site/copy.db', i * 5 * MINUTE_MS),
+      'is still growing': (i) => write('site/copy.db', i * 1_000, i * 4_096),
+      'is replaced by new files': (i) => {
+        write('site/next', i * 1_000);
+        renameSync(file('site/next'), file('site/copy.db'));
+      },
+    })) {
+      it(`does not count a copy that ${title}`, async () => {
+        change(1);
+        await poll();
+        for (let i = 2; i < 8; i++) {
+          change(i);
+          expect(unreplicated.findData(), `change ${i}`).to.equal(undefined);
+        }
+        expect(unreplicated.paths?.databases).to.eql([file('site/copy.db')]);
+      });
+    }
+
+    it('does not count a copy that another process is overwriting', async () => {
+      write('site/copy.db');
+      await poll();
+      await withOpen(['site/copy.db'], 'site', () => {
+        pids = [];
+        for (let i = 2; i < 8; i++) {
+          write('site/copy.db', i * 1_000);
+          expect(unreplicated.findData(), `change ${i}`).to.equal(undefined);
+        }
+        return Promise.resolve();
+      });
+    });
+
+    it('notices the first write to an open database without another search', async () => {
+      writeFileSync(file('code/open.db'), 'SQLite format 3\0'.padEnd(512, '\0'));
+      utimesSync(file('code/open.db'), 1, 1);
+      await withOpen(['code/open.db'], 'code', () => unreplicated.search());
+      expect(unreplicated.findData()).to.equal(undefined);
+      const at = new Date(Date.now() + 1_000);
+      utimesSync(file('code/open.db'), at, at);
+      expect(unreplicated.findData()).to.eql({ file: file('code/open.db'), is_in_use: true });
+    });
+
+    /** Writes a SQLite header with this change counter, in a file of that many pages. */
+    function commit(name: string, counter: number, pages: number, after_ms: number): void {
+      const bytes = Buffer.alloc(pages * 512);
+      bytes.write('SQLite format 3\0');
+      bytes.writeUInt32BE(counter, 24);
+      writeFileSync(file(name), bytes);
+      const at = new Date(Date.now() + after_ms);
+      utimesSync(file(name), at, at);
+    }
+
+    it('counts the commits of a database that grows with each', async () => {
+      commit('site/app.sqlite3', 1, 1, 1_000);
+      await poll();
+      for (const i of [2, 3]) {
+        commit('site/app.sqlite3', i, i, i * 1_000);
+        expect(unreplicated.findData()).to.equal(undefined);
+      }
+      commit('site/app.sqlite3', 4, 4, 4_000);
+      expect(unreplicated.findData()?.is_in_use).to.equal(true);
+    });
+
+    it('counts no commit after the program has left this node', async () => {
+      commit('site/copy.db', 1, 1, 1_000);
+      await poll();
+      unreplicated.ended();
+      for (let i = 2; i < 8; i++) {
+        commit('site/copy.db', i, 1, i * 1_000);
+        expect(unreplicated.findData(), `commit ${i}`).to.equal(undefined);
+      }
+    });
+
+    it("does not count the program's own backup, but a database that stays open after a commit", async () => {
+      await withOpen([], 'site', () => unreplicated.search());
+      commit('site/late.db', 1, 1, 1);
+      await eventually(
+        'the clock',
+        () => Date.now() > statSync(file('site/late.db')).mtimeMs + 1 || undefined,
+      );
+      await withOpen(['site/late.db'], 'site', async () => {
+        await unreplicated.poll(Date.now() + 60 * MINUTE_MS);
+        writeFileSync(file('site/late.db-journal'), 'a transaction');
+        for (let i = 1; i < 5; i++) {
+          commit('site/late.db', 1, 1, i * 1_000);
+          await unreplicated.poll(Date.now() + 60 * MINUTE_MS);
+          expect(unreplicated.findData(), `write ${i}`).to.equal(undefined);
+        }
+        commit('site/late.db', 2, 1, 5_000);
+        expect(unreplicated.findData()).to.equal(undefined);
+        await unreplicated.poll(Date.now() + 60 * MINUTE_MS);
+        expect(unreplicated.findData()?.is_in_use).to.equal(true);
+      });
+    });
+
+    it('retains a deleted database while the program has it open', async () => {
+      commit('code/open.db', 1, 1, 1_000);
+      const data = { file: file('code/open.db'), is_in_use: true };
+      await withOpen(['code/open.db'], 'code', () => {
+        rmSync(data.file);
+        expect(unreplicated.remains(data)).to.equal(true);
+        return Promise.resolve();
+      });
+      pids = [];
+      expect(unreplicated.remains(data)).to.equal(false);
+    });
+
+    it('searches the directory to which a link in the replicated one leads', async () => {
+      mkdirSync(file('shared'));
+      symlinkSync(file('shared'), file('site/dta/uploads'));
+      write('shared/photo.jpg');
+      await poll('code');
+      expect(unreplicated.paths?.files).to.eql([file('shared/photo.jpg')]);
+    });
+
+    it('counts a database that the program has open', async () => {
+      writeFileSync(file('code/open.db'), 'SQLite format 3\0'.padEnd(512, '\0'));
+      const at = new Date(Date.now() + 1_000);
+      utimesSync(file('code/open.db'), at, at);
+      expect(unreplicated.needs_search).to.equal(true);
+      await withOpen(['code/open.db'], 'code', () => unreplicated.search());
+      expect(unreplicated.findData()).to.eql({ file: file('code/open.db'), is_in_use: true });
     });
 
     it('finds a closed database among many other files, and lists it until it is deleted', async () => {
@@ -276,92 +423,46 @@ describe('keep: the warning about unreplicated data', () => {
     });
   });
 
-  describe('outside the directory of --keep FILE', () => {
-    function setUp(...ignored: string[]): void {
-      for (const name of ['kept', 'cache']) mkdirSync(file(name));
-      symlinkSync(file('target.db'), file('kept/data.db'));
-      unreplicated = new UnreplicatedFiles({
-        run: 'notes.py',
-        ...probes,
-        files: [file('kept/data.db')],
-        ignored: ignored.map(file),
-        names: ['data.db'],
-        replica_dir: file('node/kept'),
-        log: (_level, _code, text) => lines.push(text),
-      });
+  it('covers an open database that is written, unless it is ignored', async () => {
+    for (const name of ['cache', 'code']) mkdirSync(file(name));
+    const databases = ['wrong.db', 'cache/pages.db', 'unchanged.db'];
+    for (const name of databases) {
+      writeFileSync(file(name), 'SQLite format 3\0');
+      utimesSync(file(name), 1, 1);
     }
-
-    it('covers an open database that is written, unless it is the link target or ignored', async () => {
-      setUp('cache');
-      const databases = ['target.db', 'wrong.db', 'cache/pages.db', 'unchanged.db'];
-      for (const name of databases) {
-        writeFileSync(file(name), 'SQLite format 3\0');
-        utimesSync(file(name), 1, 1);
-      }
-      await withOpen(databases, '.', async () => {
-        unreplicated.started(false);
-        // A reader creates an empty WAL.
-        for (const name of databases) write(`${name}-wal`, 1_000, name === 'unchanged.db' ? 0 : 1);
-        await unreplicated.poll(Date.now());
-      });
-      expect(lines.map((line) => line.split(' is not replicated')[0])).to.eql([file('wrong.db')]);
-    });
-
-    it('is logged although an ignored path cannot be resolved or an earlier scan has failed', async () => {
-      write('site');
-      symlinkSync(file('loop'), file('loop'));
-      setUp('site/cache/*', 'loop');
-      unreplicated.started(false);
-      pids = Object.assign([], {
-        [Symbol.iterator]: () => {
-          throw new Error('EIO');
-        },
-      });
+    await withOpen(databases, 'code', async () => {
+      start('files', { ignored: [file('cache')] });
+      // A reader creates an empty WAL.
+      for (const name of databases) write(`${name}-wal`, 1_000, name === 'unchanged.db' ? 0 : 1);
       await unreplicated.poll(Date.now());
-      expect(lines.splice(0)).to.eql(['cannot search for unreplicated files: EIO']);
-      pids = [];
-      write('kept/upload');
-      await unreplicated.poll(Date.now() + MINUTE_MS);
-      expect(lines.join()).to.include('upload is not replicated');
-      expect(unreplicated.lines.join()).not.to.include('EIO');
     });
+    expect(reported()).to.eql([file('wrong.db')]);
   });
 
-  it('is logged while the program has not created the configured database', async () => {
-    unreplicated.started(false);
+  it('is logged although an ignored path cannot be resolved or an earlier scan has failed', async () => {
+    write('site');
+    symlinkSync(file('loop'), file('loop'));
+    start('files', { ignored: ['site/cache/*', 'loop'].map(file) });
+    pids = Object.assign([], {
+      [Symbol.iterator]: () => {
+        throw new Error('EIO');
+      },
+    });
     await unreplicated.poll(Date.now());
-    expect(lines).to.eql([]);
-    await unreplicated.poll(Date.now() + MINUTE_MS);
-    expect(lines).to.have.length(2);
-    expect(lines[0]).to.match(/^notes.py has not created a database at notes\/data.db\. .*--keep/);
-    expect(unreplicated.lines).to.eql(lines);
-    for (const name of ['data.db', 'log.db']) write(name);
-    await unreplicated.poll(Date.now() + MINUTE_MS);
-    expect(unreplicated.lines).to.eql([]);
+    expect(lines.splice(0)).to.eql(['cannot search for unreplicated files: EIO']);
+    write('upload');
+    await pollInParent(MINUTE_MS);
+    expect(reported()).to.include(file('upload'));
+    expect(unreplicated.lines.join()).not.to.include('EIO');
   });
 
-  it('is logged once for a very large database', async () => {
-    write('data.db', 0, 5 * 2 ** 30);
-    write('log.db', 0, 2 ** 30);
-    unreplicated.started(false);
-    await unreplicated.poll(Date.now());
-    await unreplicated.poll(Date.now());
-    expect(lines).to.have.length(1);
-    expect(lines[0]).to.match(/^notes\/data.db is 5\.0 GiB: /);
-  });
-
-  it('covers files in existing subdirectories, and names that only start like a database', async () => {
+  it('covers files in existing subdirectories, and names that only start like an ignored database', async () => {
     mkdirSync(file('tenants/eu'), { recursive: true });
-    unreplicated.started(false);
-    const own = ['data.db', 'log.db', 'data.db.before-12-wal', 'data.db.discarded'];
-    for (const name of [...own, 'data.db2', 'data.db.tenant7', 'tenants/eu/a.db', 'tenants/eu/b.db']) {
+    start('files', { ignored: [file('data.db')] });
+    for (const name of ['data.db', 'data.db-wal', 'data.db2', 'tenants/eu/a.db', 'tenants/eu/b.db']) {
       write(name);
     }
-    await unreplicated.poll(Date.now());
-    expect(lines.map((line) => line.split(' ')[0])).to.have.members([
-      'notes/data.db2',
-      'notes/data.db.tenant7',
-      'notes/tenants/eu/a.db',
-    ]);
+    await pollInParent();
+    expect(reported()).to.have.members(['data.db2', 'tenants/eu/a.db'].map(file));
   });
 });

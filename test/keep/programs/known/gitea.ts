@@ -110,18 +110,6 @@ const gitea: TriedProgram = {
       expectContent(text, execFileSync('git', [...repository, 'show', `${text}:file`], { encoding: 'utf8' }));
     }
   },
-  // Issues are rows only. The Git repository exists on just one machine.
-  with_keep_file: {
-    install(machine_dir, port, is_first) {
-      if (is_first) return gitea.install?.(machine_dir, port, is_first);
-      writeSettings(machine_dir);
-    },
-    async write(url, title) {
-      await httpRequest(`${url}/api/v1/repos/ann/tried/issues`, { json: { title }, headers: headers() });
-    },
-    verify: undefined,
-    check: undefined,
-  },
 };
 
 export default gitea;

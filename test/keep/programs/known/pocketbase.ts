@@ -29,12 +29,6 @@ const pocketbase: TriedProgram = {
     const record = await httpJson<Record<string, string>>(`${url}/api/collections/notes/records`, { body });
     return `/api/files/notes/${record['id']}/${record['file']}`;
   },
-  with_keep_file: {
-    // PocketBase's request log.
-    ignored: [`${DATA}/auxiliary.db`],
-    write: (url, text) => httpRequest(`${url}/api/collections/notes/records`, { json: { text } }),
-    verify: undefined,
-  },
   verify: async (url, text, _, path) => expectContent(text, await httpRequest(url + String(path))),
 };
 

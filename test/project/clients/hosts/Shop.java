@@ -10,11 +10,10 @@ import paxosd.UnknownOutcomeException;
 
 /** {@code Shop pool|virtual} runs two workers on the executor that also runs the client's callbacks. */
 public class Shop {
-  public static void main(String[] args) throws ReflectiveOperationException {
-    // Reflection lets Java 17 compile this.
+  public static void main(String[] args) {
     ExecutorService executor = args[0].equals("pool")
         ? Executors.newFixedThreadPool(2)
-        : (ExecutorService) Executors.class.getMethod("newVirtualThreadPerTaskExecutor").invoke(null);
+        : Executors.newVirtualThreadPerTaskExecutor();
     Client client = Client.builder(System.getenv("SERVERS")).timeout(Duration.ofMinutes(1)).executor(executor).build();
     for (String worker : new String[] {"first", "second"}) {
       executor.execute(() -> {

@@ -40,7 +40,7 @@ def buy_in_new_loop():
 
 def report(text):
     """One write, so that the lines of the workers do not interleave. Celery replaces `sys.stdout`."""
-    os.write(sys.__stdout__.fileno(), ("%d.%d %s\n" % (os.getpid(), threading.get_ident(), text)).encode())
+    os.write(sys.__stdout__.fileno(), (f"{os.getpid()}.{threading.get_ident()} {text}\n").encode())
 
 
 def work(buy_one=buy):

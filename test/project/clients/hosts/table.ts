@@ -3,11 +3,10 @@
  * tickets until the file $STOP exists, and print `WORKER TICKET` for each and then `WORKER done`. An HTTP
  * server instead buys one for each request, and responds with `PID TICKET`.
  */
-import { spawnSync } from 'node:child_process';
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PROJECT } from '../../../support/project.js';
-import { lacks, lacksPrograms, type SkipReason } from '../../../support/skipping.js';
+import { lacksPrograms, type SkipReason } from '../../../support/skipping.js';
 import { buildJavaExample } from '../java.js';
 import { JAVA, PYTHON, SHELL } from '../languages.js';
 import { buildExample, GO, runTool, RUST } from '../native.js';
@@ -89,21 +88,12 @@ function nodeHost(kind: string): () => string[] {
   return () => [process.execPath, `${PROJECT}dist/test/project/clients/hosts/node-host.js`, kind];
 }
 
-/** A `java` with virtual threads, which need release 21. Debian installs further runtimes in /usr/lib/jvm. */
-function findRecentJava(): string | undefined {
-  const runtimes = existsSync('/usr/lib/jvm') ? readdirSync('/usr/lib/jvm') : [];
-  return ['java', ...runtimes.map((name) => `/usr/lib/jvm/${name}/bin/java`)].find((java) => {
-    const { status, stdout } = spawnSync(java, ['--version'], { encoding: 'utf8' });
-    return status === 0 && Number(/ (\d+)/.exec(stdout)?.[1]) >= 21;
-  });
-}
-
-function javaHost(name: string, kind: string, java: string | undefined): Host {
+function javaHost(name: string, kind: string): Host {
   return {
     name: `Java: ${name}`,
-    command: (directory) => [java!, ...buildJavaExample(source('Shop.java'), directory).slice(1), kind],
+    command: (directory) => [...buildJavaExample(source('Shop.java'), directory), kind],
     workers: 2,
-    missing: JAVA.missing ?? lacks('Java 21', java !== undefined),
+    missing: JAVA.missing,
   };
 }
 
@@ -137,8 +127,8 @@ export const HOSTS: readonly Host[] = [
     is_server: true,
     missing: lacksPrograms('go'),
   },
-  javaHost('a fixed pool that is also the executor', 'pool', 'java'),
-  javaHost('virtual threads', 'virtual', findRecentJava()),
+  javaHost('a fixed pool that is also the executor', 'pool'),
+  javaHost('virtual threads', 'virtual'),
   { name: 'Rust: Tokio', command: buildTokio, workers: 2, missing: lacksPrograms('cargo') },
   {
     name: 'Rust: fork',

@@ -8,13 +8,7 @@ import { eventually, gone } from '../../../support/process.js';
 import { SeededRandom } from '../../../support/random.js';
 import type { Load } from '../support/load.js';
 import type { Network } from '../support/namespaces.js';
-import {
-  HttpClient,
-  ProgramCluster,
-  STORES,
-  type KeepMode,
-  type RegistersMachine,
-} from '../support/program-cluster.js';
+import { HttpClient, ProgramCluster, STORES, type RegistersMachine } from '../support/program-cluster.js';
 import { SEED } from '../support/random.js';
 import type { Rows, World } from '../support/rows.js';
 import { endNode } from '../support/end-node.js';
@@ -148,9 +142,9 @@ const FAULTS = { ...SINGLE_FAULTS, 'a fault within a large transaction': withinL
 type FaultName = keyof typeof FAULTS;
 
 /** Injects the faults one after another, each after the service has recovered. */
-async function run({ start }: World, mode: KeepMode, plan: readonly FaultName[]): Promise<void> {
+async function run({ start }: World, plan: readonly FaultName[]): Promise<void> {
   const { all, network } = await start({ nodes: 3, starting: [], default_times: true });
-  const program = await ProgramCluster.start(all, mode);
+  const program = await ProgramCluster.start(all);
   for (const machine of program.machines) await machine.untilReady();
   const work = program.load();
   const random = new SeededRandom(SEED);
@@ -165,38 +159,24 @@ async function run({ start }: World, mode: KeepMode, plan: readonly FaultName[])
 
 const ALL_FAULTS = Object.keys(FAULTS) as FaultName[];
 
-/** The faults that replace the primary, which is where an acknowledged write can be lost. */
-const PRIMARY_FAULTS: readonly FaultName[] = [
-  'kill -9 of the primary',
-  'a pause of the primary node while its program continues',
-  'a partition of the primary',
-];
-
 /** A row for each of the faults, which repeats it. */
-function rowsOfEach(mode: KeepMode, names: readonly FaultName[]): Rows {
+function rowsOfEach(): Rows {
   return Object.fromEntries(
-    names.map((name) => {
+    ALL_FAULTS.map((name) => {
       const plan = Array.from({ length: TIMES }, () => name);
-      return [`${name} (${mode})`, (world: World) => run(world, mode, plan)];
+      return [name, (world: World) => run(world, plan)];
     }),
   );
 }
 
-function mixedRow(mode: KeepMode): Rows {
+function mixedRow(): Rows {
   // A generator of its own, so that the order of the faults is independent of their parameters.
   const random = new SeededRandom(~SEED);
   const plan = Array.from({ length: MIXED }, () => random.pick(ALL_FAULTS));
-  return { [`${MIXED} faults of all kinds (${mode})`]: (world) => run(world, mode, plan) };
+  return { [`${MIXED} faults of all kinds`]: (world) => run(world, plan) };
 }
 
 export const rows: Rows = {
-  'each kind of fault once (--keep DIR)': (world) => run(world, '--keep DIR', ALL_FAULTS),
-  'a kill, a pause and a partition of the primary (--keep FILE)': (world) =>
-    run(world, '--keep FILE', PRIMARY_FAULTS),
-  ...slowRows({
-    ...rowsOfEach('--keep DIR', ALL_FAULTS),
-    ...mixedRow('--keep DIR'),
-    ...rowsOfEach('--keep FILE', [...PRIMARY_FAULTS, 'a fault within a large transaction']),
-    ...mixedRow('--keep FILE'),
-  }),
+  'each kind of fault once': (world) => run(world, ALL_FAULTS),
+  ...slowRows({ ...rowsOfEach(), ...mixedRow() }),
 };

@@ -32,14 +32,13 @@ const NARROW: Case = {
 const LOSSY = { writers: 1, value_bytes: 60_000, most_copies: 1.8 };
 
 const CASES: Record<string, Case> = {
-  // More writers would wait for a second with five nodes, and the link trials would then count as copies.
   '5 Mbit/s': { ...NARROW, writers: 5, writes_each: 40 },
   '30 ms with 1% loss': { ...LOSSY, profile: PROFILES.lossy_regions, writes_each: 100 },
   '150 ms with 1% loss': { ...LOSSY, profile: PROFILES.lossy_world, writes_each: 25 },
 };
 
-/** The greetings, Heartbeats and link probes from one node to another, while the log grows. */
-const BACKGROUND_BYTES_PER_MS = 8;
+/** The greetings, Heartbeats and the link probes' handshakes from one node to another, while the log grows. */
+const BACKGROUND_BYTES_PER_MS = 7;
 
 interface Variant {
   readonly nodes: number;
@@ -74,14 +73,15 @@ async function run({ start }: World, load: Case, variant: Variant): Promise<void
 
   const leader = await all.leader();
   await links.set({ ...load.profile, client_round_trip_ms }, all.nodes.indexOf(leader));
-  const before_bytes = await links.sentBytes();
+  // A request that waits for a second, as on a busy machine, starts a link trial. Its megabytes are no copies.
+  const before_bytes = await links.messageBytes();
   const from_ms = performance.now();
   await expectSameTerm(leader, () => write('steady', load.writes_each));
   // A distant client's request and its echoed response pass the emulator too.
   const paths = nodes - 1 + (client_round_trip_ms === undefined ? 0 : 2);
   const needed_bytes = paths * load.writers * load.writes_each * load.value_bytes;
   const background_bytes = nodes * (nodes - 1) * BACKGROUND_BYTES_PER_MS * (performance.now() - from_ms);
-  const sent_bytes = (await links.sentBytes()) - before_bytes - background_bytes;
+  const sent_bytes = (await links.messageBytes()) - before_bytes - background_bytes;
   expect(sent_bytes / needed_bytes, 'copies').to.be.below(load.most_copies);
 
   const during_failover = write('failover', 2);
@@ -102,13 +102,10 @@ async function upload(profile: Profile, bytes: number): Promise<void> {
   const network = await Network.create(3);
   const links = await EmulatedLinks.start(network, tmpdir());
   const places = network.hosts.map((host) => ({ ...host, directory: tmpdir() }));
-  const cluster = await KeptCluster.start(
-    {
-      freshCluster: (_nodes, options) =>
-        BenchCluster.start({ ...options, nodes: 3, places, directory: tmpdir() }),
-    },
-    { kept: 'directory' },
-  );
+  const cluster = await KeptCluster.start({
+    freshCluster: (_nodes, options) =>
+      BenchCluster.start({ ...options, nodes: 3, places, directory: tmpdir() }),
+  });
   const before = await cluster.placement();
   const round = (await cluster.roles()).status.promised_round;
   const { front, node } = before.primary;

@@ -7,7 +7,7 @@ import { eventually, PROJECT } from '../../../support/process.js';
 import { SeededRandom } from '../../../support/random.js';
 import { SEED } from '../support/random.js';
 import { endNode } from '../support/end-node.js';
-import { ProgramCluster, type KeepMode } from '../support/program-cluster.js';
+import { ProgramCluster } from '../support/program-cluster.js';
 import { expectConsistent, load, type Load } from '../support/load.js';
 import { slowRows, deep } from '../../../support/depth.js';
 import type { Network } from '../support/namespaces.js';
@@ -32,7 +32,7 @@ const APP_FLAGS = ['--app', `${process.execPath} ${PROJECT}dist/clients/typescri
 const PAST_CLAIM_MS = 2_500;
 
 interface Plan {
-  readonly mode: KeepMode | '--app';
+  readonly mode: '--keep DIR' | '--app';
   /** The first faults, in this order. */
   readonly names: readonly string[];
   /** The total number of faults, if it is higher. The further ones are chosen from `names` at random. */
@@ -157,7 +157,7 @@ async function run(world: World, plan: Plan): Promise<void> {
   const minio = await Minio.start();
   try {
     const stores = await Promise.all(nodes.map((node) => connectStore(all, node, minio)));
-    const program = mode === '--app' ? undefined : await ProgramCluster.start(all, mode);
+    const program = mode === '--app' ? undefined : await ProgramCluster.start(all);
     const start = async (node: TestNode): Promise<void> =>
       (program?.machines[nodes.indexOf(node)] ?? node).start();
     const storeOf = (node: TestNode): FaultProxy => stores[nodes.indexOf(node)]!;
@@ -220,6 +220,5 @@ export const rows: Rows = {
       run(world, { mode: '--app', names: ['partition', 'a stale node returns alone'] }),
     ...allFaults('--app'),
     ...allFaults('--keep DIR'),
-    ...allFaults('--keep FILE'),
   }),
 };

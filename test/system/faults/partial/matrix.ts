@@ -36,7 +36,7 @@ const MEASURE_MS = 19_000;
 const BRIEF_MS = 2_000;
 
 /** These describe the test machine, or a single flush up to a minute ago. */
-const UNRELATED_PROBLEMS = ['no-key', 'disk-space', 'disk-slow'];
+const UNRELATED_PROBLEMS = ['disk-space', 'disk-slow'];
 
 /** The general alert, and those that replace it for their problem. */
 const ALERTS = ['PaxosdProblem', 'PaxosdNodeDown', 'PaxosdPairUnprotected'];
@@ -148,20 +148,14 @@ function isPossible({ fault, mode }: Cell): boolean {
   return (HAS_CGROUPS || !fault.needs_cgroups) && (mode !== 'pair' || MINIO !== undefined);
 }
 
-/** The modes differ on the primary, and in their use of the disk, so these also run with `--keep FILE`. */
-const FILE_MODE_FAULTS = ['drops incoming TCP', 'has a frozen file system', 'has no free file descriptors'];
-
 function cellOf(name: string, role: Cell['role'], mode: Mode): Cell {
   const fault = FAULTS[name] ?? expect.fail(`there is no fault "${name}"`);
   return { title: `a ${role} ${name} (${mode})`, fault, role, mode };
 }
 
-const CELLS = [
-  ...Object.keys(FAULTS).flatMap((name) =>
-    (['leader', 'follower'] as const).flatMap((role) => MODES.map((mode) => cellOf(name, role, mode))),
-  ),
-  ...FILE_MODE_FAULTS.map((name) => cellOf(name, 'leader', '--keep FILE')),
-];
+const CELLS = Object.keys(FAULTS).flatMap((name) =>
+  (['leader', 'follower'] as const).flatMap((role) => MODES.map((mode) => cellOf(name, role, mode))),
+);
 
 /** The cells that this machine cannot run. */
 export const skipped: readonly string[] = some(1, CELLS)

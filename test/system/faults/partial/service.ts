@@ -21,7 +21,7 @@ import { SEGMENT_BYTES } from '../../../../src/journal/segment.js';
 
 /** The modes in which every fault is tested. A pair runs with `--keep DIR`. */
 export const MODES = ['--keep DIR', '--app', 'pair'] as const;
-export type Mode = (typeof MODES)[number] | '--keep FILE';
+export type Mode = (typeof MODES)[number];
 
 /** Another build whose outages are to be measured. */
 export const CHECKOUT = process.env['FAULTS_CHECKOUT'];
@@ -50,7 +50,6 @@ export class Service {
   static async create({ start }: World, mode: Mode): Promise<Service> {
     const options = {
       '--keep DIR': { nodes: 3 },
-      '--keep FILE': { nodes: 3 },
       '--app': { nodes: 3, app: 'kvapp', flags: ['--http-requests'] },
       pair: { nodes: 2, flags: TIEBREAKER_FLAGS, env: S3_ENV },
     }[mode];
@@ -69,7 +68,7 @@ export class Service {
   async start(needs_volumes: boolean): Promise<void> {
     const { all, mode } = this;
     if (mode !== '--app') {
-      this.#program = await ProgramCluster.install(all, mode === 'pair' ? '--keep DIR' : mode);
+      this.#program = await ProgramCluster.install(all);
     }
     if (mode === 'pair') {
       const minio = await Minio.start();

@@ -102,9 +102,16 @@ export class EmulatedLinks {
   }
 
   /** The bytes of all IP packets that have entered the emulator. */
-  sentBytes(): Promise<number> {
+  async sentBytes(): Promise<number> {
     this.child.stdin.write('\n');
-    return this.#readAnswer();
+    return (await this.#readAnswer()).sent_bytes;
+  }
+
+  /** The same without the padding of link probes and link trials. */
+  async messageBytes(): Promise<number> {
+    this.child.stdin.write('\n');
+    const { sent_bytes, padding_bytes } = await this.#readAnswer();
+    return sent_bytes - padding_bytes;
   }
 
   async #apply(profile: Profile, leader: number): Promise<void> {
@@ -128,10 +135,11 @@ export class EmulatedLinks {
     await ip(from, `route replace ${to.address}/32 dev ${device} src ${from.address} congctl cubic`);
   }
 
-  async #readAnswer(): Promise<number> {
+  async #readAnswer(): Promise<{ sent_bytes: number; padding_bytes: number }> {
     const { value } = await this.#lines.next();
     if (value === undefined) throw new Error('the link emulator has exited');
-    return Number(value);
+    const [sent_bytes = NaN, padding_bytes = NaN] = value.split(' ').map(Number);
+    return { sent_bytes, padding_bytes };
   }
 }
 

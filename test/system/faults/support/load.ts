@@ -218,18 +218,22 @@ export function executedIn(log: readonly LogEntry[]): Map<string, LogEntry> {
   return executed;
 }
 
+/** The entries that all nodes still have. Snapshots have replaced those below `first`. */
+export type RetainedLog = LogEntry[] & { readonly first: number };
+
 /**
  * Expects that each acknowledged write was executed once, at its reported entry and in real-time order, and no refused
- * one.
+ * one. Of a write whose entry is compacted, only the order can be checked.
  */
 export function expectInLog(
-  log: readonly LogEntry[],
+  log: readonly LogEntry[] & { readonly first?: number },
   acknowledged: readonly Acknowledged[],
   refused: readonly string[] = [],
 ): void {
   const executed = executedIn(log);
   const logged = acknowledged.filter(({ read }) => read !== true);
   for (const { value, answer } of logged) {
+    if (answer.entry < (log.first ?? 0)) continue;
     const found = executed.get(`${answer.id}:${answer.no}`);
     expect({ entry: found?.entry, value: found?.value }, `request ${answer.id}:${answer.no}`).to.eql({
       entry: answer.entry,
@@ -257,18 +261,19 @@ export function expectInOrder(acknowledged: readonly Acknowledged[]): void {
   }
 }
 
-/** Expects identical logs on the running nodes, and returns that log. */
-export async function sameLog(all: Cluster, among: readonly TestNode[] = all.running): Promise<LogEntry[]> {
+/** Expects identical logs on the running nodes, from the first entry that none has compacted, and returns that log. */
+export async function sameLog(all: Cluster, among: readonly TestNode[] = all.running): Promise<RetainedLog> {
   const count = await all.settled(among);
-  const [first, ...others] = await Promise.all(among.map((node) => all.log(node, count)));
+  const logs = await Promise.all(among.map((node) => all.retainedLog(node, count)));
+  const length = Math.min(...logs.map((log) => log.length));
+  const [reference = [], ...others] = logs.map((log) => log.slice(log.length - length));
   for (const [i, log] of others.entries()) {
-    expect(log.length).to.equal(first!.length);
     // Compare single entries, because a diff of thousands would take minutes to print.
-    for (const [entry, one] of log.entries()) {
-      expect(one, `entry ${entry} at ${among[i + 1]!.name}`).to.eql(first![entry]);
+    for (const [index, one] of log.entries()) {
+      expect(one, `entry ${one.entry} at ${among[i + 1]!.name}`).to.eql(reference[index]);
     }
   }
-  return first!;
+  return Object.assign(reference, { first: count - length });
 }
 
 /**
@@ -279,7 +284,7 @@ export async function expectConsistent(
   all: Cluster,
   work: Load,
   among: readonly TestNode[] = all.running,
-): Promise<LogEntry[]> {
+): Promise<RetainedLog> {
   await expectAlive(all);
   await work.stop();
   await work.readAll();

@@ -35,16 +35,15 @@ const CHECK =
 /** The number of stores that `registers.py` has in a directory. Consecutive keys use different ones. */
 export const STORES = 4;
 
-export type KeepMode = '--keep DIR' | '--keep FILE';
-
 /** Runs `registers.py`, which serves the requests of the key-value application. */
-export abstract class RegistersMachine extends ProgramMachine {
+export class RegistersMachine extends ProgramMachine {
   /** The paths of the program's databases. */
-  abstract readonly databases: readonly string[];
+  readonly databases = ['rollback.db', 'wal.db'].map((name) => join(this.path, name));
   readonly #script = join(this.directory, 'registers.py');
 
   override install(): void {
     copyFileSync(join(PROJECT, 'test/system/faults/support/registers.py'), this.#script);
+    mkdirSync(this.path);
   }
 
   get command(): string[] {
@@ -63,32 +62,13 @@ export abstract class RegistersMachine extends ProgramMachine {
 
   /** Describes the replicated data. A database is described with its WAL applied. */
   listing(): Listing {
-    const files = this.databases.map((path): [string, string] => [
+    const databases = this.databases.map((path): [string, string] => [
       basename(path),
       createHash('sha256').update(committedState(path)).digest('hex'),
     ]);
-    return { files: new Map(files), databases: [] };
-  }
-}
-
-class DirectoryMachine extends RegistersMachine {
-  readonly path = join(this.directory, 'files');
-  readonly databases = ['rollback.db', 'wal.db'].map((name) => join(this.path, name));
-
-  override install(): void {
-    super.install();
-    mkdirSync(this.path);
-  }
-
-  override listing(): Listing {
     const { files } = withoutDatabases(listDirectory(this.path));
-    return { files: new Map([...files, ...super.listing().files]), databases: [] };
+    return { files: new Map([...files, ...databases]), databases: [] };
   }
-}
-
-class DatabaseMachine extends RegistersMachine {
-  readonly path = join(this.directory, 'data.db');
-  readonly databases = [this.path];
 }
 
 function committedState(database: string): Buffer {
@@ -107,18 +87,17 @@ function wordsOf(pid: number): string[] {
 export class ProgramCluster {
   private constructor(
     readonly all: Cluster,
-    readonly mode: KeepMode,
     readonly machines: readonly RegistersMachine[],
   ) {}
 
   /** Installs the program on every node, and starts nothing. */
-  static async install(all: Cluster, mode: KeepMode): Promise<ProgramCluster> {
-    const machines = await (mode === '--keep DIR' ? DirectoryMachine.on(all) : DatabaseMachine.on(all));
-    return new ProgramCluster(all, mode, machines);
+  static async install(all: Cluster): Promise<ProgramCluster> {
+    const machines = await RegistersMachine.on(all);
+    return new ProgramCluster(all, machines);
   }
 
-  static async start(all: Cluster, mode: KeepMode): Promise<ProgramCluster> {
-    const program = await ProgramCluster.install(all, mode);
+  static async start(all: Cluster): Promise<ProgramCluster> {
+    const program = await ProgramCluster.install(all);
     await startAll(program.machines);
     return program;
   }
@@ -172,9 +151,7 @@ export class ProgramCluster {
     await this.#expectAllWrites(work);
     await this.all.settled();
     await this.#untilEqual();
-    const { node, databases } = await this.primary();
-    const { kept } = await node.until('the program in the status', (status) => status.kept !== undefined);
-    expect(kept!.directory === undefined ? '--keep FILE' : '--keep DIR').to.equal(this.mode);
+    const { databases } = await this.primary();
     for (const database of databases) this.#expectValid(database);
   }
 

@@ -1,5 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
+import { joinWords } from '../../../../src/process/shell-words.js';
 import { PROJECT } from '../../../support/process.js';
 
 export const archivePath = (name: string): string => join(PROJECT, 'test/journal/released', name);
@@ -7,4 +8,11 @@ export const archivePath = (name: string): string => join(PROJECT, 'test/journal
 /** Unpacks an archive with its exact permissions, which a replicated directory includes. */
 export function extract(name: string, directory: string): void {
   execFileSync('tar', ['-xzpf', archivePath(name), '-C', directory, '--no-same-owner']);
+}
+
+/** Runs `examples/sqlite` of a checkout, with its database in the node's working directory. */
+export function storeFlags(checkout: string): string[] {
+  const sdk = `PYTHONPATH=${join(checkout, 'clients/python')}`;
+  const command = ['env', sdk, 'python3', join(checkout, 'examples/sqlite/store.py'), 'store.db'];
+  return ['--app', joinWords(command), '--app-version', 'v1'];
 }

@@ -4,35 +4,31 @@
  */
 import { execFileSync } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
-import {
-  chmodSync,
-  existsSync,
-  linkSync,
-  mkdirSync,
-  renameSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
-import { join, resolve } from 'node:path';
-import { setImmediate as turn } from 'node:timers/promises';
+import { chmodSync, existsSync, linkSync, mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
+import { basename, join, resolve } from 'node:path';
 import { openStore } from '../../../../src/object-store/open-store.js';
 import { unshareCommand } from '../../faults/support/namespaces.js';
 import { Cluster, type TestNode } from '../../../support/cluster.js';
 import { FilesMachine } from '../../../support/files-service.js';
 import { Minio, S3_ENV } from '../../../support/minio.js';
 import { eventually } from '../../../support/process.js';
-import { initializeWithRelease } from '../../../support/releases.js';
-import { put } from '../../../support/restoring.js';
-import { archivePath } from './archives.js';
+import { initializeWithRelease, RELEASES } from '../../../support/releases.js';
+import { backUp, put } from '../../../support/restoring.js';
+import { archivePath, storeFlags } from './archives.js';
 import { bucketUrl, MINIO_PORT, pairIn, untilPair } from './pair.js';
-import { TwoDatabases } from './two-databases.js';
 
 const SEGMENT_BYTES = 128 * 1024;
 const ISOLATED = '--isolated';
 
 const [, , kind = '', checkout = ''] = process.argv;
 const script = resolve(checkout, 'dist/src/cli/paxosd.js');
+// Release 0.2.0 reports an earlier version, so a checkout that is named after its commit is recognized by that.
+const release =
+  Object.entries(RELEASES).find(([, commit]) => commit === basename(checkout))?.[0] ??
+  execFileSync(process.execPath, [script, '--version'], { encoding: 'utf8' }).trim();
+
+/** Release 0.2.0 has no application versions. */
+const KVAPP_FLAGS = ['--app', 'kvapp', ...(release === '0.2.0' ? [] : ['--app-version', 'v1'])];
 
 async function initialize(nodes: readonly TestNode[]): Promise<void> {
   for (const node of nodes) node.script = script;
@@ -40,26 +36,42 @@ async function initialize(nodes: readonly TestNode[]): Promise<void> {
 }
 
 /** Returns the files to archive. */
-async function makeApp(all: Cluster): Promise<string[]> {
+async function makeApp(all: Cluster, form: 'data' | 'backup'): Promise<string[]> {
   const node = await all.another();
   await initialize([node]);
-  await node.start('--app', 'kvapp', '--app-version', 'v1', '--snapshot-log-bytes', '100000');
+  await node.start(...KVAPP_FLAGS, '--snapshot-log-bytes', '100000');
   await put(all, [node], 'first');
-  while (((await node.status())?.snapshots?.log_from ?? 0) === 0) {
+  while (existsSync(join(node.directory, 'journal/0000000001.log'))) {
     await put(all, [node], 'filler'.repeat(1_000));
   }
   await put(all, [node], 'last');
+  const source = form === 'backup' ? await backUp(all, node) : node.directory;
   await node.kill();
-  renameSync(node.directory, join(all.directory, 'data'));
-  return ['data'];
+  renameSync(source, join(all.directory, form));
+  return [form];
 }
 
 /** Returns the files to archive. */
-async function makeDirectory(all: Cluster, variant?: 'attachments' | 'pinned'): Promise<string[]> {
+async function makeCheckpoints(all: Cluster): Promise<string[]> {
+  const node = await all.another();
+  await initialize([node]);
+  await node.start(...storeFlags(checkout));
+  const client = all.client();
+  await client.request('create table t (v)');
+  await client.request('insert into t values (1)');
+  await eventually('a checkpoint', () => existsSync(join(node.directory, 'checkpoints')) || undefined);
+  await client.request('insert into t values (2)');
+  await node.kill();
+  renameSync(node.directory, join(all.directory, 'data'));
+  return ['data', 'store.db', 'store.db-wal'].filter((name) => existsSync(join(all.directory, name)));
+}
+
+/** Returns the files to archive. */
+async function makeDirectory(all: Cluster, variant?: 'attachments' | 'backup'): Promise<string[]> {
   const node = await all.another();
   const [machine] = await FilesMachine.on(all);
   await initialize([node]);
-  const flags = variant === 'pinned' ? machine.flagsWithDatabase() : machine.flags();
+  const flags = machine.flags();
   await node.start(...flags, '--snapshot-log-bytes', '100000');
   const expected = await machine.list();
   const upload = async (name: string, body: Buffer): Promise<void> => {
@@ -79,7 +91,6 @@ async function makeDirectory(all: Cluster, variant?: 'attachments' | 'pinned'): 
   for (let i = 0; ((await node.status())?.snapshots?.log_from ?? 0) === 0; i++) {
     await upload('rewritten', versions[i % 2]!);
   }
-  if (variant === 'pinned') await node.process.logged('keep-wal');
   if (variant === 'attachments') {
     // With the default threshold no snapshot follows, so the next start needs the attachment.
     await node.process.end('SIGTERM');
@@ -88,8 +99,12 @@ async function makeDirectory(all: Cluster, variant?: 'attachments' | 'pinned'): 
     await upload('attached', Buffer.alloc(400_000, randomBytes(9_000)));
   }
   await upload('after-snapshot', randomBytes(100));
-  await node.kill();
   writeFileSync(join(all.directory, 'expected.json'), JSON.stringify(expected));
+  if (variant === 'backup') {
+    renameSync(await backUp(all, node), join(all.directory, 'backup'));
+    return ['backup', 'expected.json'];
+  }
+  await node.kill();
   renameSync(node.directory, join(all.directory, 'data'));
   for (const suffix of ['', '.paxosd']) {
     renameSync(machine.path + suffix, join(all.directory, `files${suffix}`));
@@ -121,57 +136,20 @@ async function makePair(all: Cluster): Promise<string[]> {
   }
 }
 
-/** Returns the files to archive. After the end `changeset`, the log ends within a changeset. */
-async function makeDatabases(all: Cluster, end: 'SIGTERM' | 'SIGKILL' | 'changeset'): Promise<string[]> {
-  const node = await all.another();
-  const [machine] = await TwoDatabases.on(all);
-  await initialize([node]);
-  await machine.start('--snapshot-log-bytes', '100000');
-  // A program that has created its databases is restarted once, which would interrupt an insert.
-  await eventually('the restart', () => node.process.log('keep-starts')[1]);
-  await machine.rows();
-  let count = 0;
-  const insert = async (): Promise<void> => {
-    for (const table of ['t', 'u']) await machine.sql(`insert into ${table} values (${count})`);
-    count++;
-  };
-  while (((await node.status())?.snapshots?.log_from ?? 0) === 0) await insert();
-  await insert();
-  if (end === 'changeset') {
-    void machine.sql('insert into t values (zeroblob(30000000))').catch(() => undefined);
-    while (!existsSync(join(node.directory, 'kept/parts'))) await turn();
-    await node.kill();
-    await eventually('the exit of the program', () =>
-      fetch(`http://127.0.0.1:${machine.port}`).then(
-        () => undefined,
-        () => true,
-      ),
-    );
-  } else await node.process.end(end);
-  writeFileSync(join(all.directory, 'expected.json'), JSON.stringify(count));
-  rmSync(`${machine.path}.startup`);
-  renameSync(node.directory, join(all.directory, 'data'));
-  renameSync(machine.directory, join(all.directory, 'program'));
-  return ['data', 'program', 'expected.json'];
-}
-
 const MAKERS: Record<string, (all: Cluster) => Promise<string[]>> = {
-  app: makeApp,
+  app: (all) => makeApp(all, 'data'),
+  'app-backup': (all) => makeApp(all, 'backup'),
+  checkpoints: makeCheckpoints,
+  'directory-backup': (all) => makeDirectory(all, 'backup'),
   directory: makeDirectory,
   attachments: (all) => makeDirectory(all, 'attachments'),
-  pinned: (all) => makeDirectory(all, 'pinned'),
   pair: makePair,
-  databases: (all) => makeDatabases(all, 'SIGTERM'),
-  wal: (all) => makeDatabases(all, 'SIGKILL'),
-  changeset: (all) => makeDatabases(all, 'changeset'),
 };
 
 async function makeArchive(): Promise<void> {
-  const release = execFileSync(process.execPath, [script, '--version'], { encoding: 'utf8' }).trim();
   const archive = archivePath(`${release}-${kind}.tar.gz`);
   if (existsSync(archive)) throw new Error(`${archive} exists`);
-  // Without the variable, the program uses a rollback journal and closes its database after each request.
-  const env = kind === 'pinned' ? {} : { WAL_BYTES: '0' };
+  const env = { WAL_BYTES: '0' };
   const all = await Cluster.create({ nodes: 0, segment_bytes: SEGMENT_BYTES, env });
   try {
     const files = await MAKERS[kind]!(all);

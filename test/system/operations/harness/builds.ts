@@ -25,12 +25,9 @@ export class Build {
     return this.#start_help.includes(`${flag} `);
   }
 
-  /** Whether this is a release before 0.5.0, which cannot run a program on the databases of later ones. */
-  get logs_changesets(): boolean {
-    const { version } = JSON.parse(readFileSync(join(this.directory, 'package.json'), 'utf8')) as {
-      version: string;
-    };
-    return /^0\.[1-4]\./.test(version);
+  get release(): string {
+    return (JSON.parse(readFileSync(join(this.directory, 'package.json'), 'utf8')) as { version: string })
+      .version;
   }
 
   /** `paxosd members` and `paxosd backup` were introduced together with this flag. */

@@ -36,7 +36,7 @@ export interface NodeStatus {
   readonly role: string;
   readonly ready: boolean;
   readonly deciding?: string | null;
-  readonly rollout?: { readonly state: string };
+  readonly rollout?: { readonly state: string; readonly awaits_acceptance?: true };
   readonly app: { readonly version?: string; readonly failing_entry?: number | null };
   readonly leader: string | null;
   readonly entries: { readonly chosen: number };
@@ -97,8 +97,6 @@ export class Deployment {
     const machine = await Machine.create(`m${this.machines.length + 1}`, directory, this.build, can_mount);
     this.machines.push(machine);
     if (this.token !== undefined) this.copyKeyTo(machine);
-    const neighbor = `${machine.database}.bak`;
-    if (this.options.mode === 'keep') writeFileSync(neighbor, this.model.addUserFile(neighbor));
     return machine;
   }
 

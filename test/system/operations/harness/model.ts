@@ -33,6 +33,8 @@ export class Model {
   /** Writes that a restore has undone. */
   readonly rolled_back = new Set<string>();
   readonly user_files: UserFile[] = [];
+  /** Whether the program stores a file with each write. */
+  has_uploads = false;
   backup: Backup | undefined;
   mistake: Mistake | undefined;
   /** Set while two members have a tiebreaker or a witness. The witness is not among `members`. */

@@ -36,14 +36,10 @@ export function programCommand(database: string, ...args: readonly string[]): st
 
 /** program.py under `--run`, `--keep` and `--front`. */
 export class SqliteService implements Service {
-  /** The target of `--keep`. `both` is the step from the first to the last. */
-  kept: 'database' | 'both' | 'directory' = 'database';
-
   flags({ database, program_volume, ports, build }: Machine): Flags {
-    const paths = { database, both: [database, program_volume.path], directory: program_volume.path };
     return {
       '--run': shellJoin(programCommand(database, 'serve', String(ports.program))),
-      '--keep': paths[this.kept],
+      '--keep': program_volume.path,
       '--front': `${LOOPBACK}:${ports.proxy}=${ports.program}`,
       '--start-timeout-ms': build.hasFlag('--start-timeout-ms') ? String(START_TIMEOUT_MS) : undefined,
     };

@@ -131,11 +131,13 @@ function restoreChain(name: string, is_automatic: boolean): Procedure {
       await deployment.stop(model.members, pickSignal(random));
       for (let count = 1; ; count++) {
         const machine = await deployment.newMachine();
+        // Only an operator may restore a cluster of several members.
+        const restores_itself = is_automatic && count > 1;
         model.members = [machine];
-        if (!is_automatic) {
+        if (!restores_itself) {
           await deployment.succeed('restore', storeOf(deployment), ...deployment.directoryFlags(machine));
         }
-        await deployment.start([machine], is_automatic ? restoreIfEmptyFlags(machine) : {});
+        await deployment.start([machine], restores_itself ? restoreIfEmptyFlags(machine) : {});
         await awaitWrite(deployment, machine);
         if (count === CHAIN_LENGTH) break;
         // A graceful stop must upload the write itself.

@@ -1,15 +1,15 @@
-import { existsSync, lstatSync, readdirSync } from 'node:fs';
+import { existsSync, readdirSync, writeFileSync } from 'node:fs';
 import { attachmentsPath, isAttachmentName } from '../../../../src/snapshots/attachments.js';
 import { releaseDirectory, type Release } from '../../../support/releases.js';
 import { Build } from '../harness/builds.js';
 import type { Deployment } from '../harness/deployment.js';
 import type { Machine } from '../harness/machine.js';
-import { programCommand, type SqliteService } from '../harness/services.js';
+import { programCommand } from '../harness/services.js';
 import { within } from '../harness/violation.js';
 import { awaitRecovery } from '../invariants.js';
 import { initialize } from './installation.js';
 import { installWitness } from './pairs.js';
-import { isHealthyDatabase, isHealthySqlite, isInstalled, type Procedure } from './procedure.js';
+import { isHealthySqlite, isInstalled, type Procedure } from './procedure.js';
 
 const ADOPT = { '--keep-adopt': true } as const;
 
@@ -23,6 +23,7 @@ async function enableUploads(deployment: Deployment, source: Machine): Promise<v
   await awaitRecovery(deployment);
   const { data_dir, database } = await deployment.primary();
   await deployment.succeed('exec', '--data-dir', data_dir, '--', ...programCommand(database, 'uploads'));
+  deployment.model.has_uploads = true;
 }
 
 /** Every machine has a file of its own in the directory, so the operator must choose one. */
@@ -31,8 +32,10 @@ const installDirectory: Procedure = {
   weight: 3,
   precondition: (deployment) => !isInstalled(deployment) && deployment.options.mode === 'keep',
   async run(deployment, random) {
-    (deployment.service as SqliteService).kept = 'directory';
     const members = await initialize(deployment);
+    for (const { database } of members) {
+      writeFileSync(`${database}.bak`, deployment.model.addUserFile(`${database}.bak`));
+    }
     const source = random.pick(members);
     await deployment.start([source], ADOPT);
     await deployment.start(members);
@@ -53,7 +56,6 @@ const installDirectoryWithWitness: Procedure = {
   name: 'install-directory-witness',
   precondition: (deployment) => installDirectory.precondition(deployment),
   async run(deployment, random) {
-    (deployment.service as SqliteService).kept = 'directory';
     await installWitness.run(deployment, random);
     await enableUploads(deployment, await deployment.primary());
   },
@@ -63,7 +65,7 @@ const installDirectoryWithWitness: Procedure = {
 const uploadLargeFiles: Procedure = {
   name: 'upload-large-files',
   suits_pair: true,
-  precondition: (deployment) => isHealthySqlite(deployment) && !isHealthyDatabase(deployment),
+  precondition: (deployment) => isHealthySqlite(deployment) && deployment.model.has_uploads,
   async run({ model }) {
     for (const { name, data_dir } of model.members.concat(model.pair?.witness ?? [])) {
       const path = attachmentsPath(data_dir);
@@ -76,26 +78,6 @@ const uploadLargeFiles: Procedure = {
   },
 };
 
-const migrateToDirectory: Procedure = {
-  name: 'migrate-to-directory',
-  precondition: (deployment) =>
-    isHealthyDatabase(deployment) &&
-    deployment.model.members.every(
-      ({ database }) => lstatSync(database, { throwIfNoEntry: false })?.isSymbolicLink() !== true,
-    ),
-  async run(deployment) {
-    const service = deployment.service as SqliteService;
-    const source = await deployment.primary();
-    service.kept = 'both';
-    for (const machine of [...(await deployment.replicas()), source]) {
-      await deployment.restart([machine], machine === source ? ADOPT : {});
-      await awaitRecovery(deployment);
-    }
-    await enableUploads(deployment, source);
-    service.kept = 'directory';
-  },
-};
-
 export const DIRECTORIES: readonly Procedure[] = [
   installDirectory,
   installDirectoryRelease('0.4.0'),
@@ -104,7 +86,7 @@ export const DIRECTORIES: readonly Procedure[] = [
   installDirectoryRelease('0.7.0'),
   installDirectoryRelease('0.8.0'),
   installDirectoryRelease('1.0.0'),
+  installDirectoryRelease('1.1.0'),
   installDirectoryWithWitness,
   uploadLargeFiles,
-  migrateToDirectory,
 ];

@@ -1,5 +1,4 @@
-import { existsSync, mkdirSync, renameSync, rmSync, symlinkSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { isTooOld } from '../../../../src/common/oldest-release.js';
 import { releaseDirectory, RELEASES, type Release } from '../../../support/releases.js';
 import { Build, BUILD_UNDER_TEST } from '../harness/builds.js';
 import type { Deployment } from '../harness/deployment.js';
@@ -60,36 +59,12 @@ const install: Procedure = {
   },
 };
 
-/** The `--keep` path is a symbolic link on every machine. paxosd may follow the link or refuse it. */
-const installWithSymlink: Procedure = {
-  name: 'install-with-symlink',
-  precondition: (deployment) => !isInstalled(deployment) && deployment.options.mode === 'keep',
-  async run(deployment, random) {
-    const members = await initialize(deployment);
-    const targetOf = (machine: Machine): string => join(machine.program_volume.path, 'shared', 'data.db');
-    for (const machine of members) {
-      mkdirSync(dirname(targetOf(machine)));
-      symlinkSync(targetOf(machine), machine.database);
-    }
-    await createDatabase(deployment, random.pick(members));
-    deployment.model.recordMistake(members, async () => {
-      if ((await deployment.findPrimary()) !== undefined) return;
-      await deployment.stop(members);
-      for (const machine of members) {
-        rmSync(machine.database);
-        if (existsSync(targetOf(machine))) renameSync(targetOf(machine), machine.database);
-      }
-    });
-    await deployment.start(members);
-  },
-};
-
 function installRelease(release: Release): Procedure {
   return {
     name: `install-${release}`,
     precondition(deployment) {
       const { has_releases, has_key, mode } = deployment.options;
-      const is_supported = !(release === '0.1.0' && has_key) && !(release < '0.3.0' && mode === 'keep');
+      const is_supported = !(release === '0.1.0' && has_key) && !(release < '0.4.0' && mode === 'keep');
       return !isInstalled(deployment) && has_releases && is_supported;
     },
     async run(deployment, random) {
@@ -103,7 +78,7 @@ function installRelease(release: Release): Procedure {
 const rollingUpgrade: Procedure = {
   name: 'rolling-upgrade',
   weight: 10,
-  precondition: (deployment) => deployment.build !== BUILD_UNDER_TEST,
+  precondition: ({ build }) => build !== BUILD_UNDER_TEST && !isTooOld(build.release),
   async run(deployment, random) {
     const order = await deployment.replicas();
     order.push(deployment.model.members.find((machine) => !order.includes(machine))!);
@@ -118,9 +93,22 @@ const rollingUpgrade: Procedure = {
   },
 };
 
+const upgradeAfterStop: Procedure = {
+  name: 'upgrade-after-stop',
+  weight: 10,
+  precondition: ({ build }) => isTooOld(build.release),
+  async run(deployment) {
+    const { members } = deployment.model;
+    await deployment.stop(members);
+    for (const machine of members) machine.build = BUILD_UNDER_TEST;
+    deployment.build = BUILD_UNDER_TEST;
+    await deployment.start(members);
+  },
+};
+
 export const INSTALLATION: readonly Procedure[] = [
   install,
-  installWithSymlink,
   ...(Object.keys(RELEASES) as Release[]).map(installRelease),
   rollingUpgrade,
+  upgradeAfterStop,
 ];

@@ -1,7 +1,5 @@
-import { existsSync, realpathSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { statePathOf } from '../../../../src/keep/fs/state-directory.js';
-import { resolveLinks } from '../../../../src/keep/sqlite/paths.js';
 import { freePorts, LOOPBACK } from '../../../support/cluster-ports.js';
 import { poll } from '../../../support/process.js';
 import type { SeededRandom } from '../../../support/random.js';
@@ -13,9 +11,8 @@ import { within } from '../harness/violation.js';
 import { awaitRecovery } from '../invariants.js';
 import { insertByHand } from './installation.js';
 import { addMember, startNewMember } from './membership.js';
-import { isHealthy, isHealthyDatabase, isHealthySqlite, pickSignal, type Procedure } from './procedure.js';
+import { isHealthy, isHealthySqlite, pickSignal, type Procedure } from './procedure.js';
 import { switchoverCommand } from './restarts.js';
-import { isPlaceholder } from '../../../../src/keep/legacy/placeholder.js';
 import { readDirectoryMarker, TICK_MS } from '../../../../src/keep/fs/directory-marker.js';
 
 /** Tries to make the machine the primary, which exposes a latent mistake. paxosd may refuse. */
@@ -125,12 +122,6 @@ const SERVICE_FLAG_MISTAKES: readonly WrongFlags[] = [
     }),
   },
   {
-    name: 'wrong-database-path',
-    precondition: isHealthyDatabase,
-    is_detectable: true,
-    overrides: ({ program_volume }) => ({ '--keep': join(program_volume.path, 'date.db') }),
-  },
-  {
     name: 'wrong-program-port',
     precondition: isHealthySqlite,
     is_detectable: false,
@@ -155,7 +146,7 @@ const NODE_FLAG_MISTAKES: readonly WrongFlags[] = [
   },
 ];
 
-/** Records a database that was written by hand. If its node refuses to start, the operator moves the file away. */
+/** The node sets a database aside that was written by hand, so the correction only has to run `cleanUp`. */
 function recordEditedDatabase(
   deployment: Deployment,
   machine: Machine,
@@ -163,17 +154,7 @@ function recordEditedDatabase(
 ): void {
   deployment.model.recordMistake([machine], async () => {
     await cleanUp?.();
-    if (machine.running) return;
-    const destination = `${machine.database}.edited-${deployment.model.user_files.length}`;
-    for (const suffix of ['', '-wal', '-shm']) {
-      if (existsSync(machine.database + suffix)) renameSync(machine.database + suffix, destination + suffix);
-    }
   });
-}
-
-/** The placeholder of release 0.4.0 makes SQLite fail. A determined operator deletes it and tries again. */
-function deletePlaceholder({ database }: Machine): void {
-  if (isPlaceholder(database)) rmSync(realpathSync(database));
 }
 
 /** An administrative command writes to the database path on a running replica. */
@@ -183,17 +164,7 @@ const editOnReplica: Procedure = {
   async run(deployment, random) {
     const machine = random.pick(await deployment.replicas());
     const id = deployment.model.addUserFile(machine.database);
-    // The node may restore the placeholder before the command has opened the path.
-    await within('procedure', 'the placeholder is always restored first', async () => {
-      deletePlaceholder(machine);
-      try {
-        await insertByHand(deployment, machine, id);
-        return true;
-      } catch (error) {
-        if (isPlaceholder(machine.database)) return false;
-        throw error;
-      }
-    });
+    await insertByHand(deployment, machine, id);
     recordEditedDatabase(deployment, machine);
     await trySwitchover(deployment, machine);
   },
@@ -212,9 +183,7 @@ const editWhileStopped: Procedure = {
       DETECTION_TIMEOUT_MS,
     );
     // A change within seconds after a crash is documented to count as the program's own.
-    // After a migration to --keep DIR, both markers exist.
-    const states = [`${resolveLinks(primary.database)}.paxosd`, statePathOf(dirname(primary.database))];
-    const until_ms = Math.max(...states.map((state) => readDirectoryMarker(state)?.periods.at(-1)?.[1] ?? 0));
+    const until_ms = readDirectoryMarker(statePathOf(dirname(primary.database)))?.periods.at(-1)?.[1] ?? 0;
     await within('procedure', 'the marker does not expire', () => Date.now() > until_ms + TICK_MS);
     await insertByHand(deployment, primary, deployment.model.addUserFile(primary.database));
     recordEditedDatabase(deployment, primary);
@@ -230,17 +199,10 @@ const runByHand: Procedure = {
   async run(deployment, random) {
     const machine = random.pick(await deployment.replicas());
     deployment.trace(`run the program by hand on ${machine.name}`);
-    // The node may restore the placeholder before the program has opened the path.
-    const program = await within('procedure', 'the program does not start by hand', async () => {
-      deletePlaceholder(machine);
-      const one = deployment.spawn(programCommand(machine.database, 'serve', String(machine.ports.program)));
-      return one
-        .until('its port', () => (one.stdout === '' ? undefined : one))
-        .catch((error: unknown) => {
-          if (!one.stderr.includes('file is not a database')) throw error;
-          return undefined;
-        });
-    });
+    const program = deployment.spawn(
+      programCommand(machine.database, 'serve', String(machine.ports.program)),
+    );
+    await program.until('its port', () => program.stdout || undefined);
     const marker = deployment.model.addUserFile(machine.database);
     if (
       (await machine.request(`/${marker}`, { port: machine.ports.program, method: 'POST' })).status !== 200

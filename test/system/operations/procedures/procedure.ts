@@ -1,7 +1,6 @@
 import type { SeededRandom } from '../../../support/random.js';
 import { BUILD_UNDER_TEST } from '../harness/builds.js';
 import type { Deployment } from '../harness/deployment.js';
-import type { SqliteService } from '../harness/services.js';
 
 /** One step of a run: a documented procedure or an operator's mistake. The invariants are checked after it. */
 export interface Procedure {
@@ -30,11 +29,6 @@ export function isHealthy(deployment: Deployment): boolean {
 
 export function isHealthySqlite(deployment: Deployment): boolean {
   return isHealthy(deployment) && deployment.options.mode === 'keep';
-}
-
-/** As `isHealthySqlite`, and `--keep` names the database instead of its directory. */
-export function isHealthyDatabase(deployment: Deployment): boolean {
-  return isHealthySqlite(deployment) && (deployment.service as SqliteService).kept === 'database';
 }
 
 export function pickSignal(random: SeededRandom): 'SIGTERM' | 'SIGKILL' {

@@ -29,11 +29,22 @@ async function deploy(
   await deployment.restart([machine]);
 }
 
+/** Every release responds differently, as intended. */
+async function acceptDifferences(deployment: Deployment): Promise<void> {
+  for (const machine of deployment.model.members) {
+    const { rollout, app } = (await deployment.status(machine)) ?? {};
+    if (rollout?.awaits_acceptance !== true || app?.version === undefined) continue;
+    await deployment.request('accept-version', app.version, '--ask', machine.address);
+  }
+}
+
 /** Waits as an orchestrator does. Returns false if the node reports that the rollout is blocked. */
 async function becomesReady(deployment: Deployment, machine: Machine): Promise<boolean> {
   const outcome = await within('procedure', `${machine.name} is neither ready nor blocked`, async () => {
+    await acceptDifferences(deployment);
     if (await machine.isReady()) return 'ready';
-    return (await deployment.status(machine))?.rollout?.state === 'blocked' ? 'blocked' : undefined;
+    const { rollout } = (await deployment.status(machine)) ?? {};
+    return rollout?.state === 'blocked' && rollout.awaits_acceptance !== true ? 'blocked' : undefined;
   });
   return outcome === 'ready';
 }
@@ -58,6 +69,7 @@ async function rollOut(
 /** Waits until all members are ready and run the active version, and returns its name. */
 function activeVersion(deployment: Deployment): Promise<string> {
   return within('procedure', 'the members do not agree on an active version', async () => {
+    await acceptDifferences(deployment);
     // The log names the first version after the first request.
     await deployment.write(await deployment.primary());
     const all = await Promise.all(deployment.model.members.map((machine) => deployment.status(machine)));
@@ -145,7 +157,10 @@ const crashing = rollout('rollout-crashing', async (deployment, random) => {
   const canary = random.pick(deployment.model.members);
   await activeVersion(deployment);
   await deploy(deployment, canary, nextRelease(deployment, { crash_key }));
-  await within('procedure', `${canary.name} does not become ready`, () => canary.isReady());
+  await within('procedure', `${canary.name} does not become ready`, async () => {
+    await acceptDifferences(deployment);
+    return canary.isReady();
+  });
   await within('recovery', 'a standby stops the service', async () =>
     service.write(await deployment.primary(), crash_key),
   );

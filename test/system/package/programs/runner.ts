@@ -52,7 +52,12 @@ async function startOriginal(system: System, program: RealProgram): Promise<void
 }
 
 function serviceOf({ port, health_url, environment, service }: RealProgram): object {
-  const settings = { PAXOSD_FRONT: `0.0.0.0:${PROXY_PORT}=${port}`, PAXOSD_HEALTH_URL: health_url };
+  // The programs listen on all addresses, as in their published images.
+  const settings = {
+    PAXOSD_FRONT: `0.0.0.0:${PROXY_PORT}=${port}`,
+    PAXOSD_HEALTH_URL: health_url,
+    PAXOSD_PROGRAM_PORT_BLOCKED: 'true',
+  };
   return { ...service, environment: { ...settings, ...environment, ...service?.environment } };
 }
 

@@ -67,6 +67,8 @@ const POCKETBASE = [
   '--dir=/data',
   '--migrationsDir=/migrations',
 ];
+/** PocketBase listens on all addresses, because the original container publishes its port. */
+const PORT_BLOCKED = 'ENV PAXOSD_PROGRAM_PORT_BLOCKED=true';
 const RECORDS = { path: '/api/collections/notes/records', query: '?perPage=1000&page=[1-9]' };
 const MUSL_LIBRARY = '/lib/ld-musl-x86_64.so.1';
 
@@ -86,7 +88,7 @@ export const MUSL: Image = {
   setup: `cp /mnt/cache/pocketbase/pocketbase .
     chmod +x entrypoint.sh
     mkdir bin tmp && chmod 1777 tmp && ln -s busybox bin/sh`,
-  instructions: [`ENV LD_PRELOAD=${MUSL_LIBRARY} LD_LIBRARY_PATH=/lib`],
+  instructions: [`ENV LD_PRELOAD=${MUSL_LIBRARY} LD_LIBRARY_PATH=/lib`, PORT_BLOCKED],
   command: ['/entrypoint.sh', 'serve'],
   ...RECORDS,
 };
@@ -96,7 +98,7 @@ export const SCRATCH: Image = {
   parts: ['pocketbase'],
   files: { 'migrations/1_notes.js': MIGRATION },
   setup: 'cp /mnt/cache/pocketbase/pocketbase . && install -d -o 1000 data',
-  instructions: ['USER 1000'],
+  instructions: ['USER 1000', PORT_BLOCKED],
   command: POCKETBASE,
   ...RECORDS,
 };

@@ -91,10 +91,10 @@ let built: Promise<string> | undefined;
 export function buildPackages(): Promise<string> {
   const script = `stamp=$PACKAGE_DIR/.complete
     [ -e "$stamp" ] && [ -z "$(find dist/main.js packaging docs/deploy -newer "$stamp")" ] && exit
-    rm -rf "$PACKAGE_DIR" && packaging/build.sh && touch "$stamp"`;
-  return (built ??= succeed(['flock', `${CACHE}/packages.lock`, 'sh', '-c', script], {
-    PACKAGE_DIR: `${CACHE}/packages`,
-  }));
+    rm -rf "$PACKAGE_DIR" && packaging/build.sh "$0" && touch "$stamp"`;
+  const command = ['flock', `${CACHE}/packages.lock`, 'sh', '-c', script, `${CACHE}/node-archive/node.tgz`];
+  built ??= prepare('node-archive').then(() => succeed(command, { PACKAGE_DIR: `${CACHE}/packages` }));
+  return built;
 }
 
 /** The command prefix that runs a program in a cgroup. */

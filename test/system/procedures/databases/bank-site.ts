@@ -5,6 +5,7 @@ import type { Client } from '../../../../clients/typescript/index.js';
 import type { Cluster, ClusterOptions, TestNode } from '../../../support/cluster.js';
 import { eventually, PROJECT, runToEnd } from '../../../support/process.js';
 import { succeed } from '../../../support/restoring.js';
+import { acceptDifferences } from '../../../support/versions.js';
 import type { Files, PublishedApp } from './applications.js';
 
 export const BANK_CLUSTER: ClusterOptions = {
@@ -74,7 +75,10 @@ export class BankSite {
   async untilReady(node: TestNode): Promise<void> {
     await eventually(
       `/readyz at ${node.name}`,
-      async () => (await node.passes('/readyz')) || undefined,
+      async () => {
+        await acceptDifferences([node]);
+        return (await node.passes('/readyz')) || undefined;
+      },
       POLL,
     );
   }

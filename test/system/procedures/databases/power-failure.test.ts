@@ -138,7 +138,7 @@ describe('applications whose commits the node chooses, through power failures', 
 
   itSlowUnless(cannot_mount ?? lacksPrograms('go'))('bbolt applies each deposit and each alarm once', () => {
     const program = join(directory(), 'bank');
-    const module = `module bank\n\ngo 1.23\n\nrequire paxosd v0.1.0\n\nreplace paxosd => ${PROJECT}clients/go\n`;
+    const module = `module bank\n\ngo 1.27\n\nrequire paxosd v0.1.0\n\nreplace paxosd => ${PROJECT}clients/go\n`;
     fs.writeFileSync(join(directory(), 'go.mod'), module);
     fs.writeFileSync(
       join(directory(), 'main.go'),

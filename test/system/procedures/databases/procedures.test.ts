@@ -10,6 +10,7 @@ import { FAULTS_TIMEOUT_MS } from '../../../support/depth.js';
 import { eventually } from '../../../support/process.js';
 import { backUp, succeed } from '../../../support/restoring.js';
 import { itSlowUnless, itUnless, lacksPrograms } from '../../../support/skipping.js';
+import { untilCutover } from '../../../support/versions.js';
 import { bank, referenceProgram, store, type PublishedApp } from './applications.js';
 import { BANK_CLUSTER, BankSite } from './bank-site.js';
 
@@ -24,7 +25,7 @@ async function upgrade(site: BankSite): Promise<void> {
   site.increments = WITH_FEE;
   await site.underLoad(async () => {
     for (const node of followers) await site.restart(node, site.app.with_fee);
-    await leader.until('the cutover', ({ deciding }) => deciding !== old);
+    await untilCutover([leader, ...followers], old);
   });
   await site.deposit();
   await site.underLoad(() => site.restart(leader, site.app.with_fee));

@@ -6,7 +6,12 @@ import { FAULTS_TIMEOUT_MS } from '../../../support/depth.js';
 import { itWith } from '../../../support/it-with.js';
 import { substitute } from '../../../support/patterns.js';
 import { eventually, PAXOSD } from '../../../support/process.js';
-import { describeWithReleases, initializeWithRelease, releasedScript } from '../../../support/releases.js';
+import {
+  describeWithReleases,
+  initializeWithRelease,
+  releasedScript,
+  upgradeStopped,
+} from '../../../support/releases.js';
 import { succeed } from '../../../support/restoring.js';
 import { bank, referenceProgram } from './applications.js';
 import { BANK_CLUSTER, BankSite } from './bank-site.js';
@@ -48,8 +53,18 @@ describeWithReleases('a cluster whose nodes have diverged under release 1.0.0', 
   }
 
   async function upgradePaxosd(site: BankSite, node: TestNode): Promise<void> {
-    node.script = PAXOSD;
+    node.script = await releasedScript('1.1.0');
     await site.restart(node);
+  }
+
+  /** The repair has used release 1.1.0, from which the upgrade continues. */
+  async function finishUpgrade(site: BankSite): Promise<void> {
+    for (const node of site.members) {
+      node.script = PAXOSD;
+      await site.restart(node);
+    }
+    await deposit(site);
+    await site.expectEqualDatabases();
   }
 
   async function makeLeader(site: BankSite, node: TestNode): Promise<void> {
@@ -84,7 +99,19 @@ describeWithReleases('a cluster whose nodes have diverged under release 1.0.0', 
         await correct.until('the cutover', ({ deciding }) => deciding === 'repaired');
       }
     }
+    await finishUpgrade(site);
+  });
+
+  itWith('python3')('gets a version name after a full stop, if its nodes are equal', async () => {
+    const site = await oldSite();
+    site.install(site.members[2]!, { 'try_client.py': 'print("a stray script")' });
+    await site.open();
     await deposit(site);
+    await site.expectEqualDatabases();
+    await upgradeStopped(site.members);
+    await Promise.all(site.members.map((node) => site.start(node)));
+    await deposit(site);
+    await site.members[0]!.until('a version name', ({ deciding }) => typeof deciding === 'string');
     await site.expectEqualDatabases();
   });
 
@@ -103,14 +130,9 @@ describeWithReleases('a cluster whose nodes have diverged under release 1.0.0', 
 
     await makeLeader(site, third);
     await upgradePaxosd(site, correct);
-    await eventually('the problem app-unnamed', async () => {
-      const { body } = await correct.get('/cluster');
-      return JSON.stringify(body['troubles']).includes('app-unnamed') || undefined;
-    });
     await makeLeader(site, correct);
     await correct.process.logged('version');
     for (const node of [wrong, third]) await upgradePaxosd(site, node);
-    await deposit(site);
-    await site.expectEqualDatabases();
+    await finishUpgrade(site);
   });
 });

@@ -6,10 +6,10 @@ import { useClusters } from '../../../support/cluster-hooks.js';
 import type { TestNode } from '../../../support/cluster.js';
 import { FAULTS_TIMEOUT_MS } from '../../../support/depth.js';
 import { substitute } from '../../../support/patterns.js';
-import { eventually, PAXOSD, PROJECT } from '../../../support/process.js';
-import { describeWithReleases, releasedScript } from '../../../support/releases.js';
+import { eventually, PROJECT } from '../../../support/process.js';
 import { backUp } from '../../../support/restoring.js';
 import { itSlowUnless, itUnless, lacksPrograms } from '../../../support/skipping.js';
+import { untilCutover } from '../../../support/versions.js';
 import { backgroundProgram, bank, guideProgram, referenceProgram } from './applications.js';
 import { BANK_CLUSTER, BankSite } from './bank-site.js';
 
@@ -114,7 +114,7 @@ describe('an application whose commits the node chooses', function () {
         const { leader, followers } = await site.cluster.roles();
         const old = (await leader.status())?.deciding;
         for (const node of followers) await site.restart(node, { 'app.py': program });
-        await leader.until('the cutover', ({ deciding }) => deciding !== old);
+        await untilCutover([leader, ...followers], old);
         await site.restart(leader, { 'app.py': program });
       });
     },
@@ -186,21 +186,22 @@ describe('an application whose commits the node chooses', function () {
       return stdout + stderr;
     };
     expect(await rehearse()).to.include('ann has -1');
-    expect(await rehearse()).to.include('its database is not empty');
-  });
+    expect(await rehearse()).to.include('database is not empty');
 
-  describeWithReleases('under release 1.0.0', () => {
-    itSlowUnless(skip)('exits without a change, and the node still opens its directory', async () => {
-      const site = await open(guideProgram());
-      const { follower } = await site.cluster.roles();
-      await site.stop(follower);
-      follower.script = await releasedScript('1.0.0');
-      await site.start(follower);
-      await site.deposit();
-      await follower.process.logged('app-exited');
-      follower.script = PAXOSD;
-      await site.restart(follower);
-      await expectAgreement(site);
-    });
+    const check = async (name: string, source: string): Promise<{ code: number | null; stdout: string }> => {
+      const directory = join(site.cluster.directory, name);
+      mkdirSync(directory);
+      writeFileSync(join(directory, 'app.py'), source);
+      const app = `env -C ${directory} PYTHONPATH=${PROJECT}clients/python python3 -B app.py`;
+      return site.cluster.command('backup', '--check', backup, '--app', app);
+    };
+    const correct = await check('correct', guideProgram());
+    expect([correct.code, correct.stdout.includes('end in the same state')]).to.deep.equal([0, true]);
+    const note = '    db.execute("create table if not exists notes as select random()")\n';
+    const faulty = await check(
+      'faulty',
+      substitute(guideProgram(), ['    request.later(', `${note}    request.later(`]),
+    );
+    expect([faulty.code, faulty.stdout.includes('differ in table notes')]).to.deep.equal([1, true]);
   });
 });

@@ -7,7 +7,7 @@ import type { MemberList } from '../../../../src/cluster/members/member-list.js'
 import type { Cluster, TestNode } from '../../../support/cluster.js';
 import { FilesMachine, type Listing } from '../../../support/files-service.js';
 import { http } from '../../../support/node-host.js';
-import { eventually, PAXOSD, PROJECT, WAIT_TIMEOUT_MS, type Program } from '../../../support/process.js';
+import { eventually, PROJECT, WAIT_TIMEOUT_MS, type Program } from '../../../support/process.js';
 import { byRole, type Machines } from '../../../support/program-machine.js';
 import { Oracle, type Uploads } from './oracle.js';
 
@@ -25,8 +25,6 @@ export class Site implements Client {
   readonly output: string;
   /** The flags of all nodes at their next start. */
   flags: readonly string[] = [];
-  /** The value of `--keep`. */
-  keep = (machine: FilesMachine): string => `${machine.path}/`;
   readonly #own_flags = new Map<TestNode, readonly string[]>();
   readonly #stopping = new Set<TestNode>();
   #requests = 0;
@@ -66,10 +64,8 @@ export class Site implements Client {
   launch(machine: FilesMachine): Program {
     const tiebreaker = this.bucket === undefined ? [] : ['--tiebreaker', this.bucket, '--readmit-ms', '1'];
     const own = this.#own_flags.get(machine.node) ?? [];
-    // Releases up to 0.7.0 lack this flag.
-    const retry = machine.node.script === PAXOSD ? ['--front-retry', 'reads'] : [];
-    const flags = [...COMMON_FLAGS, ...retry, ...tiebreaker, ...this.flags, ...own];
-    return machine.node.launch(...machine.flags(this.keep(machine)), ...flags);
+    const flags = [...COMMON_FLAGS, ...tiebreaker, ...this.flags, ...own];
+    return machine.node.launch(...machine.flags(`${machine.path}/`), ...flags);
   }
 
   /** Starts those of `machines` that are stopped, and waits until they listen. */

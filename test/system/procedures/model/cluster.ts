@@ -194,7 +194,7 @@ export class ModelCluster implements ManagedCluster {
   }
 
   /** The program of this model has no versions. */
-  acceptsDifferences(): Promise<boolean> {
+  acceptDifferences(): Promise<boolean> {
     return Promise.resolve(false);
   }
 

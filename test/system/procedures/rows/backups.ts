@@ -60,7 +60,9 @@ function storeOf({ bucket, cluster }: Site): string {
 }
 
 function backUpEvery(site: Site, interval: string): void {
-  site.flags = ['--backup-to', storeOf(site), '--backup-every', interval];
+  const encryption = site.bucket === undefined ? [] : ['--backup-unencrypted'];
+  // The condition `lagging` needs acknowledged writes that the store lacks, also with one voter.
+  site.flags = ['--backup-to', storeOf(site), ...encryption, '--backup-async', '--backup-every', interval];
 }
 
 /** Writes, and waits until the store has those writes. Returns all writes that it must have. */
@@ -158,7 +160,6 @@ export const RESTORE_IF_EMPTY: Procedure = {
   async prepare(trial) {
     const { site } = trial;
     const [machine] = site.machines as [FilesMachine];
-    rmSync(machine.node.directory, { recursive: true });
     mkdirSync(storeOf(site));
     backUpEvery(site, '100ms');
     site.configure(machine, '--restore-if-empty', '--listen', machine.node.name);

@@ -2,7 +2,7 @@
 import { mkdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { FilesMachine } from '../../../support/files-service.js';
-import { eventually, PAXOSD } from '../../../support/process.js';
+import { PAXOSD } from '../../../support/process.js';
 import { releasedScript, RELEASES, type Release } from '../../../support/releases.js';
 import type { Procedure, Trial } from '../harness/trial.js';
 import { initializeAgain, switchOverToLagging } from './steps.js';
@@ -50,46 +50,6 @@ async function expectServedOrSetAside({ site, oracle }: Trial): Promise<void> {
   oracle.expectResult({ ...served, ...site.setAside(Object.fromEntries(unserved)) }, required);
   oracle.rewind(Object.fromEntries(Object.entries(required).filter(([name]) => served[name] !== null)));
 }
-
-/** docs/appendix/keep-file.md, "Migrating from `--keep FILE`". The second run has `--keep-adopt` on two nodes. */
-export const MIGRATION: Procedure = {
-  async prepare(trial) {
-    for (const { path } of trial.site.machines) mkdirSync(path);
-    trial.site.keep = ({ path }) => join(path, 'data.db');
-    await trial.serve();
-  },
-  async run(trial) {
-    const { site, oracle } = trial;
-    const [source, ...replicas] = await site.roles();
-    const on_source = oracle.now();
-    const restart = async (machine: FilesMachine, ...flags: readonly string[]): Promise<void> => {
-      await site.stop(machine);
-      site.configure(machine, '--keep', `${machine.path}/`, ...flags);
-      await site.start();
-      await trial.endStep();
-    };
-    await trial.withClients(async () => {
-      // The source's database lacks the writes of its absence.
-      if (trial.condition === 'lagging') await switchOverToLagging(trial, source);
-      for (const replica of replicas) {
-        const is_leftover = site.hasFlag(replica, '--keep-adopt');
-        await restart(replica, ...(is_leftover ? ['--keep-adopt'] : []));
-        await trial.serve();
-      }
-      await restart(source, '--keep-adopt');
-      await trial.beginElection();
-      await eventually('the directory', async () => (await source.node.status())?.kept?.directory, {
-        // An interrupted copy starts again after 30 s.
-        timeout_ms: 120_000,
-        poll_ms: 100,
-      });
-      await site.write();
-    });
-    await trial.expectServed(on_source);
-    await expectServedOrSetAside(trial);
-    await trial.expectReplicated();
-  },
-};
 
 /** docs/reference/programs.md, "Ignore patterns". The second run adds the pattern again first, so the replicas have old files. */
 export const PATTERN_CHANGE: Procedure = {

@@ -39,7 +39,7 @@ export interface CheckedNode {
 /** Checks the numbered invariants of test/system/faults/README.md across all nodes and their history. */
 export class Checker {
   nodes: readonly CheckedNode[] = [];
-  /** The node that runs the first release, if any. */
+  /** The node that is a basic member, if any. */
   older = (): number | undefined => undefined;
   readonly votes: Votes;
   readonly model: LogModel;
@@ -110,8 +110,8 @@ export class Checker {
   }
 
   /**
-   * The first configuration entry enables formats that the first release cannot read, so a node on that
-   * release must be leaving.
+   * The first configuration entry enables formats that a basic member cannot read, so such a
+   * member must be leaving.
    */
   #checkReleases(entry: number, decree: Decree): void {
     const configuration = this.#is_agreed ? undefined : configurationOf(decree);

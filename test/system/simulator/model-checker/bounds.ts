@@ -27,7 +27,7 @@ export interface Bounds {
   readonly voters?: readonly (readonly number[])[];
   /**
    * Enables the tiebreaker: the agent that may win the claim of each generation, at any time. A claim has one
-   * winner (test/cluster/tiebreaker/claim.test.ts), so these assignments cover every behaviour of the store. A
+   * winner (test/cluster/tiebreaker/claim.system.test.ts), so these assignments cover every behaviour of the store. A
    * leader may arm, and may log any set of `voters`.
    */
   readonly winners?: readonly number[];

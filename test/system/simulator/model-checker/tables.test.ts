@@ -1,13 +1,13 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { PairMap } from './pair-map.js';
 import { StateTable } from './state-table.js';
 
 const small = fc.nat({ max: 40 });
 
 describe('model checker: tables', () => {
-  it('PairMap behaves like a Map of pairs while it grows', () => {
-    fc.assert(
+  it('PairMap behaves like a Map of pairs while it grows', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(small, small, fc.nat()), { maxLength: 3000 }), (writes) => {
         const map = new PairMap(8);
         const model = new Map<string, number>();

@@ -1,5 +1,5 @@
 import type { AppRead } from '../../../../src/core/types/effect.js';
-import type { PendingAction } from '../../../../src/core/types/pending-action.js';
+import type { SaveResult } from '../../../../src/snapshots/save-result.js';
 import { entry as entryOf, type Entry, type ReadTicket } from '../../../../src/core/types/ids.js';
 import { MessageType, type LogResponse } from '../../../../src/core/types/message.js';
 import { textOf } from '../../../../src/core/types/value.js';
@@ -18,6 +18,7 @@ import type { AppStep } from '../world/plan.js';
 import { LogTime } from '../../../../src/app/stream/log-time.js';
 import { digestOfActions, type PendingActions } from '../../../../src/app/stream/pending-actions.js';
 import { Program, alarmsOf, requestsCall, type Rules } from '../checkers/program.js';
+import { WRONG_RESPONSE } from '../checkers/states.js';
 import { mustHold, SimulationFailure } from '../report/failure.js';
 import type { Core, Process } from './process.js';
 import type { Records } from './records.js';
@@ -273,7 +274,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
   }
 
   /** Saves its state before `entry`, which is the commit index. */
-  save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
+  save(entry: Entry, file: string): Promise<SaveResult> {
     if (this.#stream === undefined) return Promise.reject(new Error('no application is attached'));
     const saved = this.#files.save(entry, file);
     this.process.world.enter(() => this.feed());
@@ -485,12 +486,16 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     if (is_reordered) this.#checkResponse(sent, value, ...AGAIN);
     else if (!request.noset) {
       this.#checkResponse(sent, value, 'answered');
-      this.host.onResponse(entry, value, this.#recordCalls(sent));
+      this.host.onResponse(entry, this.#marked(value), this.#recordCalls(sent));
     }
     const { random, plan, calm } = this.process.world;
     const is_odd = !calm && random.chance(plan.odd_answers ?? 0);
     if (is_odd && !is_reordered && !this.#killed) this.#misbehave(sent);
     this.feed();
+  }
+
+  #marked(response: string): string {
+    return this.#tokens?.hidden.startsWith('revealed') === true ? response + WRONG_RESPONSE : response;
   }
 
   #apply(entry: Entry, value: string): string {
@@ -599,6 +604,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
   #write(entry: Entry, path: string, is_cut: boolean): Promise<void> {
     const { machine, world } = this.process;
     world.enter(() => this.#checkState(entry));
+    world.states.onSave(this.host.counts(), this.#tokens?.hidden ?? '');
     const state = this.host.database?.save() ?? this.#program.state;
     const text = state + ' '.repeat(world.plan.snapshots?.state_bytes ?? 0);
     return machine.writeFile(path, is_cut ? text.slice(0, text.length / 2) : text);

@@ -5,7 +5,7 @@ import { attributeExit, type AppRunOptions } from '../../../../src/app/runtime/r
 import type { ProgramRun } from '../../../../src/app/runtime/runner/app-process.js';
 import type { AppRead } from '../../../../src/core/types/effect.js';
 import { entry as entryOf, type Entry } from '../../../../src/core/types/ids.js';
-import type { PendingAction } from '../../../../src/core/types/pending-action.js';
+import type { SaveResult } from '../../../../src/snapshots/save-result.js';
 import { isPoison } from '../checkers/program.js';
 import { FIXED, rulesOf } from '../world/plan.js';
 import { AppProcess, type AppHost } from './app-process.js';
@@ -150,7 +150,7 @@ export class AppRun implements ProgramRun {
     this.process.world.enter(() => this.program?.feed());
   }
 
-  save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
+  save(entry: Entry, file: string): Promise<SaveResult> {
     return this.program?.save(entry, file) ?? Promise.reject(new Error('no application is attached'));
   }
 

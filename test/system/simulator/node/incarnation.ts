@@ -230,7 +230,7 @@ export class Incarnation implements Core {
     });
   }
 
-  /** Whether a node runs the first release, which blocks newer features. */
+  /** Whether a node is a basic member, which blocks newer features. */
   #isMixed(): boolean {
     const { older, counters } = this.#world;
     if (older !== undefined) counters.add(REFUSED);
@@ -506,7 +506,7 @@ export class Incarnation implements Core {
         if (index !== this.#world.older) return this.#large_values.open();
         this.driver.dispatch({
           type: 'large-value-transport',
-          refusal: 'the first release does not support large values',
+          refusal: 'a basic member does not support large values',
         });
       },
       onInstalled: (snapshot) => this.#onInstalled(snapshot),

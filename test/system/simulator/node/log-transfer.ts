@@ -187,7 +187,7 @@ export class LogStream implements LogFetch {
     this.#next = entryOf(entry + 1);
     const { machine, world } = this.process;
     if (machine.index === world.older && !fitsDatagram(decree.value)) {
-      return this.#finish('too long for the first release');
+      return this.#finish('too long for a basic member');
     }
     world.trace.note('fetched', machine.index, this.peer, text);
     this.sink.onEntry(entry, decree);

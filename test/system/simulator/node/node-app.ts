@@ -1,7 +1,7 @@
 import { lookUpRequest } from '../../../../src/core/collections/sessions.js';
 import { wasExecuted } from '../../../../src/core/safety/learner.js';
 import type { AppRead } from '../../../../src/core/types/effect.js';
-import type { PendingAction } from '../../../../src/core/types/pending-action.js';
+import type { SaveResult } from '../../../../src/snapshots/save-result.js';
 import type { Entry } from '../../../../src/core/types/ids.js';
 import { errorCode } from '../../../../src/common/errors.js';
 import { JournalError } from '../../../../src/journal/journal-error.js';
@@ -135,7 +135,7 @@ export class SteadyApp implements NodeApp {
     return this.#app?.can_save === true;
   }
 
-  save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
+  save(entry: Entry, file: string): Promise<SaveResult> {
     return this.#app?.save(entry, file) ?? Promise.reject(new Error('no application is attached'));
   }
 

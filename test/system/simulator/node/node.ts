@@ -126,7 +126,7 @@ export class Node implements Listener, Machine, CheckedNode {
     const { initial, starts_unnamed, database_margin, tokens } = world.plan.versions ?? {};
     this.app_version = initial?.[index] ?? 0;
     this.knows_version = starts_unnamed !== true;
-    if (tokens !== undefined) this.database = new TokenDatabase(world, tokens);
+    if (tokens !== undefined) this.database = new TokenDatabase(world, tokens, index);
     else if (database_margin !== undefined) this.database = new Database(database_margin);
     this.timerSpeed = 1 + this.#random.between(-world.plan.skew, world.plan.skew);
   }
@@ -234,7 +234,7 @@ export class Node implements Listener, Machine, CheckedNode {
     const { self, agents } = this;
     const { has_app, seed } = this.world.plan;
     // Half of the clusters run the application on every node, and half only on the leader.
-    const app_follows = has_app && seed % 2 === 0;
+    const app_follows = has_app && (seed % 2 === 0 || this.world.plan.audits !== undefined);
     const first_read_index_request = Math.floor(this.#questions.next() * 2 ** 48);
     const { joined } = this.#identity;
     const later = joined && { joined: joined.membership };

@@ -95,7 +95,7 @@ export class SimulatedPeers implements MemberPeers, Pick<Peers, 'isConnected' | 
     if (plan.versions !== undefined) return this.#whyUnknownRelease(isExempt);
     if (older === undefined || isExempt(agentIndex(older))) return undefined;
     counters.add(REFUSED);
-    return 'a member runs the first release';
+    return 'a member is a basic member';
   }
 
   /** Like a real node, this one knows the release only of a member that has greeted it since its start. */

@@ -3,10 +3,10 @@ import type { AgentState } from '../../../../src/core/state/state.js';
 import { fitsDatagram } from '../../../../src/core/types/value.js';
 
 /** The counter for features that are refused until all nodes are upgraded. */
-export const REFUSED = 'refused while a node runs the first release';
+export const REFUSED = 'refused while a node is a basic member';
 
 /**
- * Whether the first release accepts a message. It supports neither large values nor votes that omit their
+ * Whether a basic member accepts a message. It supports neither large values nor votes that omit their
  * value.
  */
 export function isForOlder({ proposer }: AgentState, message: PeerMessage): boolean {
@@ -17,7 +17,7 @@ export function isForOlder({ proposer }: AgentState, message: PeerMessage): bool
 }
 
 /**
- * Whether the members have changed or are changing. The first release would count votes among the founding
+ * Whether the members have changed or are changing. A basic member would count votes among the founding
  * members.
  */
 export function hasChanged({ config, learner: { membership }, proposer }: AgentState): boolean {

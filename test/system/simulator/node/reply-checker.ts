@@ -4,6 +4,8 @@ import type { ClientPort } from '../../../../src/driver/ports.js';
 import type { WatchPort } from '../../../../src/driver/watches.js';
 import { MessageType } from '../../../../src/core/types/message.js';
 import { encodeMessage } from '../../../../src/wire/codec/codec.js';
+import { textOf } from '../../../../src/core/types/value.js';
+import { WRONG_RESPONSE } from '../checkers/states.js';
 import { mustHold } from '../report/failure.js';
 import type { StreamEnd } from '../world/network.js';
 import type { Process } from './process.js';
@@ -73,8 +75,18 @@ export class ReplyChecker {
     if (served !== undefined) served.open--;
   }
 
-  #reply(name: ConnectionId, message: ClientReply): void {
+  /** Reports a response of the application, and removes the mark of a wrong one, which the other checks would reject. */
+  #unmarked(message: ClientReply): ClientReply {
     const { world, machine } = this.process;
+    if (message.type !== MessageType.ClientResponse || message.request.noset) return message;
+    if (world.plan.audits === undefined) return message;
+    world.states.onResponse(machine.index, message.read !== true);
+    return { ...message, value: textOf(message.value).replace(WRONG_RESPONSE, '') };
+  }
+
+  #reply(name: ConnectionId, reply: ClientReply): void {
+    const { world, machine } = this.process;
+    const message = this.#unmarked(reply);
     world.checker.onReply(machine.index, message);
     const text = encodeMessage(message, machine.address);
     world.trace.note('reply', machine.index, name, text);

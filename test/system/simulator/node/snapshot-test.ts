@@ -1,6 +1,6 @@
 import type { CheckedApp, SaveRequest, SnapshotChecker } from '../../../../src/app/runtime/snapshot-check.js';
 
-/** Restarts the application once after a `save`, as the real check does if the file is still open. */
+/** Restarts the application once after a `save`, as the real check does if it cannot see the open files. */
 export class SnapshotTest implements SnapshotChecker {
   readonly fault = undefined;
   #is_tested = false;
@@ -16,8 +16,4 @@ export class SnapshotTest implements SnapshotChecker {
   }
 
   onSaved(): void {}
-
-  onLoadFailed(): void {}
-
-  onAttached(): void {}
 }

@@ -61,6 +61,7 @@ export function openSnapshots(
         const is_expected = code !== 'snapshot-damaged' || machine.snapshot_damaged;
         mustHold(is_expected, '3 durable', () => `node ${index}: ${text}`);
         if (code === 'snapshot') checker.onSnapshot(index, Number(details?.['entry']));
+        if (details?.['is_verified'] === true) world.states.onVerified(index, Number(details['entry']));
       }),
   });
 }

@@ -1,3 +1,4 @@
+import { crc32 } from 'node:zlib';
 import { EMPTY_DATABASE } from '../../../../src/app/stream/committer.js';
 import { entry as entryOf, type Entry } from '../../../../src/core/types/ids.js';
 import { Program, type Rules } from '../checkers/program.js';
@@ -8,6 +9,8 @@ interface Contents {
   /** See `Program.state`. */
   readonly state: string;
   readonly token: string;
+  /** A table that no read shows; see `StateChecker`. */
+  readonly hidden?: string | undefined;
   /** The latest entries that it has executed since its last `load`. Only the checks read this. */
   readonly executed: readonly Entry[];
   /** Whether its pages have been damaged. Only the checks read this. */
@@ -41,6 +44,7 @@ export class TokenDatabase {
   constructor(
     private readonly world: World,
     private readonly plan: TokenPlan,
+    private readonly node: number,
   ) {}
 
   get token(): string {
@@ -49,6 +53,10 @@ export class TokenDatabase {
 
   get state(): string {
     return this.#contents.state;
+  }
+
+  get hidden(): string {
+    return this.#contents.hidden ?? '';
   }
 
   get executed(): readonly Entry[] {
@@ -95,6 +103,10 @@ export class TokenDatabase {
     const response = program.apply(value);
     const executed = [...this.executed, entry].slice(-REMEMBERED_ENTRIES);
     this.#contents = { ...this.#contents, state: program.state, token: `open ${entry}`, executed };
+    const { random_one_of } = this.world.plan.audits ?? {};
+    if (random_one_of !== undefined && crc32(value) % random_one_of === 0) {
+      this.#contents = { ...this.#contents, hidden: String(this.world.random.below(2 ** 32)) };
+    }
     if (this.#suffers('application committed by itself', this.plan.own_commits)) this.commit(this.token);
     return response;
   }
@@ -111,23 +123,32 @@ export class TokenDatabase {
     this.#commits = this.#commits.map(damaged);
   }
 
+  /** Changes the hidden table, as another process would. */
+  edit(hidden: string): void {
+    this.#contents = { ...this.#contents, hidden };
+    this.#commits = this.#commits.map((contents) => ({ ...contents, hidden }));
+  }
+
   /** Returns a snapshot. Like a second connection, it sees only what is committed. */
   save(): string {
-    const { state, token } = this.#commits.at(-1) ?? EMPTY;
-    return JSON.stringify({ state, token });
+    const { state, token, hidden } = this.#commits.at(-1) ?? EMPTY;
+    return JSON.stringify({ state, token, hidden });
   }
 
   /** A `load` that is not atomic may copy the token first. */
   beginLoad(snapshot: string): void {
-    this.#replace({ ...(JSON.parse(snapshot) as Contents), state: GARBAGE });
+    const contents = JSON.parse(snapshot) as Contents;
+    // The caller is a promise callback, which would take a violation for a failed load.
+    this.world.enter(() => this.world.states.onLoad(this.node, contents.hidden ?? ''));
+    this.#replace({ ...contents, state: GARBAGE });
   }
 
   load(snapshot: string): void {
     this.#replace(JSON.parse(snapshot) as Contents);
   }
 
-  #replace({ state, token }: Pick<Contents, 'state' | 'token'>): void {
-    this.#contents = { state, token, executed: [], migrated_by: this.#contents.migrated_by };
+  #replace({ state, token, hidden }: Pick<Contents, 'state' | 'token' | 'hidden'>): void {
+    this.#contents = { state, token, hidden, executed: [], migrated_by: this.#contents.migrated_by };
     this.commit(token);
   }
 }

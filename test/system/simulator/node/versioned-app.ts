@@ -1,6 +1,6 @@
 import type { Log } from '../../../../src/common/logging.js';
 import type { AppRead } from '../../../../src/core/types/effect.js';
-import type { PendingAction } from '../../../../src/core/types/pending-action.js';
+import type { SaveResult } from '../../../../src/snapshots/save-result.js';
 import { entry as entryOf, type Entry } from '../../../../src/core/types/ids.js';
 import { ResponseDigests } from '../../../../src/journal/response-digests.js';
 import { ApplicationMetadata } from '../../../../src/journal/application-metadata.js';
@@ -167,6 +167,8 @@ export class VersionedApp implements NodeApp, ChangingApp {
       log: (level, code, text, fields) => {
         if (code === 'state-not-saved') this.unsaved_warning = text;
         log(level, code, text, fields);
+        const { world, machine } = this.process;
+        world.enter(() => world.states.onLog(machine.index, code));
       },
     };
     const { peers, handover } = members;
@@ -188,6 +190,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
       randomHex,
       here: machine.place,
       queries: simulatedQueries(this.process, time.after),
+      inspector: world.states.inspectorOf(machine, time.after),
       runCall: (_target, { key, onOver }) => {
         world.checker.calls.onMade(Number(key.split('.').at(-2)));
         world.counters.add('calls made');
@@ -291,7 +294,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
     return this.#application.can_save;
   }
 
-  save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
+  save(entry: Entry, file: string): Promise<SaveResult> {
     return this.#application.save(entry, file);
   }
 

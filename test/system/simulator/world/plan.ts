@@ -82,15 +82,15 @@ export type Action =
     }
   | {
       /**
-       * Restarts the node with the first release, if its data directory allows that. At most one node runs
-       * it.
+       * Restarts the node as a basic member, if its data directory allows that. At most one node is
+       * one.
        */
       readonly kind: 'go-back';
       readonly node: number;
       readonly down_ms: number;
     }
   | {
-      /** Restarts the node that runs the first release with the current one. */
+      /** Restarts the node that is a basic member as a full one. */
       readonly kind: 'update';
       readonly down_ms: number;
     }
@@ -253,6 +253,25 @@ export interface VersionsPlan {
 }
 
 /** The faults of a database that the application commits on request. All default to none. */
+/** A change of databases outside any request. */
+export interface StateEdit {
+  /** The leader's, or those of this many followers. */
+  readonly nodes: 'leader' | number;
+  /** `revealed` also changes the responses to writes, and `damaged` fails the integrity check. */
+  readonly kind: 'edited' | 'revealed' | 'damaged';
+  readonly at_ms: number;
+  /** The node is killed this long after any node has noticed a difference. */
+  readonly kill_after_ms?: number;
+}
+
+export interface AuditsPlan {
+  readonly edits: readonly StateEdit[];
+  /** One write in this many stores a random number that no response shows. */
+  readonly random_one_of?: number;
+  /** Whether equal states are saved as different bytes. */
+  readonly has_unordered_files?: boolean;
+}
+
 export interface TokenPlan {
   /** Probability that the application commits by itself after a write. */
   readonly own_commits?: number;
@@ -337,7 +356,7 @@ export interface Plan {
   readonly nodes: number;
   /** Machines that can be added later. Default 0. */
   readonly spares?: number;
-  /** The node that starts with the first release, if any. It is upgraded when the cluster is healed. */
+  /** The node that starts as a basic member, if any. It is upgraded when the cluster is healed. */
   readonly older?: number;
   readonly has_app: boolean;
   /** Length of the initial log. Nodes hold prefixes of different lengths. */
@@ -375,6 +394,8 @@ export interface Plan {
   readonly snapshots?: SnapshotPlan;
   /** If absent, the application version never changes. */
   readonly versions?: VersionsPlan;
+  /** Requires `versions.tokens`. */
+  readonly audits?: AuditsPlan;
   /** Requires `versions`, with which the real code supervises the application. */
   readonly step_fault?: StepFaultPlan;
   /** If absent, the application does not receive the time. */

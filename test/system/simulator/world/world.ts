@@ -14,6 +14,7 @@ import type { Plan } from './plan.js';
 import type { Random } from './random.js';
 import type { Schedule } from './schedule.js';
 import { Drafts } from './attachments.js';
+import { StateChecker } from '../checkers/states.js';
 import { SimulatedBucket } from './bucket.js';
 import type { StepFault } from '../step-fault.js';
 import type { LinkChecks } from './link-checks.js';
@@ -26,7 +27,7 @@ export class World {
   /** Whether the safety phase is over, so that no more faults are injected. */
   calm = false;
   /**
-   * The node that runs the first release, which supports neither snapshots nor votes that omit their value.
+   * The node that is a basic member, which supports neither snapshots nor votes that omit their value.
    */
   older: number | undefined;
   /** Called when a leader announces a version cutover. */
@@ -35,6 +36,7 @@ export class World {
   readonly clocks = new Map<number, number>();
   /** Called after each step of a core. */
   onStep: (node: number, state: AgentState) => void = () => undefined;
+  readonly states: StateChecker;
   readonly bucket: SimulatedBucket | undefined;
   readonly drafts: Drafts | undefined;
   /** Set if the plan has a firewall. */
@@ -70,6 +72,7 @@ export class World {
     private readonly tape?: StepRecorder,
   ) {
     this.older = plan.older;
+    this.states = new StateChecker(this);
     this.drafts = plan.attachments && new Drafts(this, plan.attachments);
     this.bucket = plan.bucket && new SimulatedBucket(this, plan.bucket);
   }

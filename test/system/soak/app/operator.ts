@@ -3,6 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { eventually, PAXOSD, PROJECT, type End, type Program } from '../../../support/process.js';
 import type { TestNode } from '../../../support/cluster.js';
 import { must } from '../../../support/violation.js';
+import { acceptDifferences } from '../../../support/versions.js';
 import type { Report } from '../report.js';
 import type { World } from '../nemesis.js';
 
@@ -88,14 +89,24 @@ export class Operator {
   /** Handles the wait that the fault model permits: a crash has left no node with the active version. */
   async #interveneIfBlocked(): Promise<void> {
     const { nodes } = this.world;
+    // Each release responds with its own number.
+    if (await acceptDifferences(nodes)) return;
     const statuses = await Promise.all(nodes.map((node) => node.status()));
-    if (!statuses.every((status) => status?.rollout?.state === 'blocked')) return;
+    if (
+      !statuses.every((status) => status?.rollout?.state === 'blocked' && !status.rollout.awaits_acceptance)
+    ) {
+      return;
+    }
     const { reason } = statuses[0]!.rollout!;
     must(await this.#hasCrashedInRollout(), `all nodes are blocked without a crash: ${reason}`);
     this.report.print(`the operator starts one node with the old release: ${reason}`);
     this.interventions++;
     await this.#restart(nodes[0]!, this.release - 1);
-    await eventually('the cutover', async () => (await this.#hasCutOver()) || undefined, WAIT);
+    const hasCutOver = async (): Promise<true | undefined> => {
+      await acceptDifferences(nodes);
+      return (await this.#hasCutOver()) || undefined;
+    };
+    await eventually('the cutover', hasCutOver, WAIT);
     await this.#restart(nodes[0]!, this.release);
   }
 

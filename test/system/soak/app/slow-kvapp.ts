@@ -92,4 +92,9 @@ function load(path: string): void {
   database.state = JSON.parse(readFileSync(path, 'utf8')) as State;
 }
 
-await runApp(handle, { read, later, state: { save, load }, ...(release !== '1' && { database }) });
+/** The order of the keys follows from the log, so equal states have equal files. */
+function digest(path: string): Uint8Array {
+  return readFileSync(path);
+}
+
+await runApp(handle, { read, later, state: { save, load, digest }, ...(release !== '1' && { database }) });

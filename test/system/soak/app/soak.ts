@@ -18,6 +18,7 @@ import { hasStrace } from '../soak.js';
 import { LeakCheck } from '../leak-check.js';
 import { MachineReader } from '../readings.js';
 import { runSoak, type IsBefore, type Step, type Workload } from '../runner.js';
+import { AuditLog } from './audit-log.js';
 import { oneOffBackupOf, readRestored, takeOneOffBackup } from './backups.js';
 import { CallService } from './call-service.js';
 import { FileDatabase } from './file-database.js';
@@ -61,6 +62,7 @@ class VersionedStore implements Workload {
   readonly #clients: Client[];
   readonly #continuous_backup: string;
   readonly #leaks: LeakCheck;
+  readonly #audits: AuditLog;
   #work_before_backup = 0;
   #periods = 0;
   #faults = 0;
@@ -78,6 +80,8 @@ class VersionedStore implements Workload {
     this.#continuous_backup = join(cluster.directory, 'continuous-backup');
     this.#operator = new Operator(this.#world, report, this.#continuous_backup);
     this.#leaks = new LeakCheck(report);
+    // The nodes that restore the backups are appended to `cluster.nodes`, but have no peer to compare with.
+    this.#audits = new AuditLog([...cluster.nodes], report);
     this.#traffic = new Traffic(cluster, service);
     this.#clients = Array.from({ length: CHECKED_LOAD.clients + 1 }, () => cluster.client());
   }
@@ -102,6 +106,7 @@ class VersionedStore implements Workload {
     return [
       this.#leaks,
       { name: 'the databases and the backups', action: () => this.#checkStates() },
+      { name: 'the audits', action: () => this.#audits.expectComparisons() },
       { name: 'the totals', action: () => this.report.print(`totals: ${JSON.stringify(this.#totals())}`) },
     ];
   }
@@ -144,6 +149,7 @@ class VersionedStore implements Workload {
       await Promise.all([this.#traffic.sendUntil(end.signal), actAndHeal().finally(() => end.abort())]);
       await load.stop();
     } finally {
+      this.#audits.read();
       // An unexpected exit also makes a fault or a wait fail, whose error would hide the cause.
       this.#world.expectNoDeaths();
     }
@@ -225,6 +231,7 @@ class VersionedStore implements Workload {
       checked_operations: checkedOperations(),
       ...this.#traffic.totals,
       ...work,
+      ...this.#audits.totals,
     };
   }
 }

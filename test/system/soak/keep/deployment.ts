@@ -31,7 +31,7 @@ const LOG_INTERVAL_MS = 2_000;
 
 export abstract class Machine extends ProgramMachine {
   abstract readonly workload: Workload;
-  readonly path = join(this.directory, 'data');
+  override readonly path = join(this.directory, 'data');
   /** Set during a fault that may end the node. */
   may_exit = false;
 

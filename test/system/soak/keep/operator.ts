@@ -10,7 +10,7 @@ import type { Deployment, Machine } from './deployment.js';
 const SHELL = `
 import signal, sqlite3, sys
 signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
-connections = [sqlite3.connect(path, 30) for path in sys.argv[1:]]
+connections = [sqlite3.connect(path, timeout=30) for path in sys.argv[1:]]
 for db in connections:
     db.execute("select count(*) from sqlite_master").fetchall()
 print("open", flush=True)
@@ -23,7 +23,7 @@ for db in connections:
 const CRON_JOB = `
 import sqlite3, sys
 for path in sys.argv[1:]:
-    db = sqlite3.connect(path, 30)
+    db = sqlite3.connect(path, timeout=30)
     db.executescript("create table if not exists cron (v); insert into cron values (randomblob(99999))")
     db.close()
 `;

@@ -3,7 +3,7 @@ import { streams } from './streams.js';
 
 export const WORKLOADS = { streams, pocketbase };
 
-/** The flags of `npm run soak:keep`, which `seeded.ts` describes. */
+/** The flags of `npm run seeded -- soak-keep`, which `seeded.ts` describes. */
 export interface Options {
   readonly minutes: number;
   readonly program: keyof typeof WORKLOADS;

@@ -61,7 +61,7 @@ class Uploads:
 
 
 def connect(kind):
-    db = sqlite3.connect(DIRECTORY / f"{kind}.db", BUSY_TIMEOUT_S, isolation_level=None, check_same_thread=False)
+    db = sqlite3.connect(DIRECTORY / f"{kind}.db", timeout=BUSY_TIMEOUT_S, isolation_level=None, check_same_thread=False)
     db.execute(f"pragma journal_mode = {JOURNAL_MODES[kind]}")
     return db
 

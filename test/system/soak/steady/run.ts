@@ -74,7 +74,9 @@ export function useClusterKey(parent: string): void {
 }
 
 function backupFlags(cluster: Cluster, minio: Minio | undefined): string[] {
-  if (minio !== undefined) return ['--backup-to', minio.url('steady'), '--tiebreaker'];
+  if (minio !== undefined) {
+    return ['--backup-to', minio.url('steady'), '--backup-unencrypted', '--tiebreaker'];
+  }
   const path = join(cluster.directory, 'backup');
   mkdirSync(path);
   return ['--backup-to', path];

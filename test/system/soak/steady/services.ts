@@ -65,8 +65,6 @@ class KeyWriter implements Writer {
 }
 
 class DirectoryMachine extends ProgramMachine {
-  readonly path = join(this.directory, 'data');
-
   override install(): void {
     mkdirSync(this.path);
   }
@@ -76,28 +74,15 @@ class DirectoryMachine extends ProgramMachine {
   }
 }
 
-class DatabaseMachine extends ProgramMachine {
-  readonly path = join(this.directory, 'wal.db');
-
-  get command(): string[] {
-    return [...streams.command(this.directory, this.port), 'wal'];
-  }
-}
-
 /** `--keep DIR` in HTTP mode, with two databases and uploads. */
 export async function directory(cluster: Cluster): Promise<Service> {
   const kinds = streams.kinds.map(({ kind }) => kind);
-  return program(await DirectoryMachine.on(cluster), kinds, [
-    '--front-mode',
-    'http',
-    '--front-retry',
-    'reads',
-  ]);
+  return program(await DirectoryMachine.on(cluster), kinds, ['--front-mode', 'http']);
 }
 
-/** `--keep FILE` in TCP mode. */
+/** `--keep DIR` in TCP mode, with one database. */
 export async function database(cluster: Cluster): Promise<Service> {
-  return program(await DatabaseMachine.on(cluster), ['wal'], []);
+  return program(await DirectoryMachine.on(cluster), ['wal'], []);
 }
 
 function program(

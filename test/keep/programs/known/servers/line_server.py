@@ -16,7 +16,7 @@ def serve(port, open_store):
                         return
                     command, *words = line.split()
                     if command == b"PUT":
-                        store.put(list(zip(words[::2], words[1::2])))
+                        store.put(list(zip(words[::2], words[1::2], strict=False)))
                         self.wfile.write(b"+\n")
                     else:
                         self.wfile.write(b"+%s\n" % b" ".join(b" ".join(row) for row in store.rows()))

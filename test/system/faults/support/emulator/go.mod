@@ -1,3 +1,3 @@
 module paxosd/test/emulator
 
-go 1.19
+go 1.27

@@ -3,7 +3,8 @@
 // It creates one TUN device per address, named wan0, wan1 and so on, and moves IPv4 packets between them. The
 // caller moves each device into its host and adds the routes (emulated-links.ts). Each line of input replaces
 // the conditions, unless it is empty, and is answered by a line with the number of bytes that the hosts have
-// sent. The first line of output shows that the devices exist. The end of the input ends the program.
+// sent, and the number of those that were padding. The first line of output shows that the devices exist. The
+// end of the input ends the program.
 package main
 
 import (
@@ -110,7 +111,7 @@ func (e *emulator) handleLine(line []byte) {
 		}
 		e.network.conditions = wanted
 	}
-	fmt.Println(e.network.sentBytes)
+	fmt.Println(e.network.sentBytes, e.network.paddingBytes)
 }
 
 func main() {

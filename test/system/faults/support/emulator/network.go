@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"container/heap"
 	"math/rand"
 	"time"
@@ -80,6 +81,15 @@ type network struct {
 	inTransit          packets
 	sentPackets        uint64
 	sentBytes          uint64
+	// The part of sentBytes that belongs to link probes and link trials.
+	paddingBytes uint64
+}
+
+// Link probes and link trials consist of tabs, which JSON escapes.
+var padding = bytes.Repeat([]byte{'\t'}, 16)
+
+func isPadding(packet []byte) bool {
+	return bytes.HasSuffix(packet, padding)
 }
 
 func newNetwork(hosts int) *network {
@@ -89,6 +99,9 @@ func newNetwork(hosts int) *network {
 func (n *network) send(from, to int, bytes []byte, now time.Time) {
 	n.sentPackets++
 	n.sentBytes += uint64(len(bytes))
+	if isPadding(bytes) {
+		n.paddingBytes += uint64(len(bytes))
+	}
 	left, hasPassed := n.uplinks[from].pass(&n.conditions, len(bytes), now)
 	delay, isConnected := n.conditions.delay(from, to)
 	if hasPassed && isConnected && rand.Float64() >= n.conditions.Loss {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strings"
 	"testing"
 	"time"
 )
@@ -40,6 +41,15 @@ func TestLoss(t *testing.T) {
 	count := len(arrivals(conditions{RoundTripsMs: [][]float64{{0, 0}}, Loss: 0.1}, 100_000))
 	if count < 89_000 || count > 91_000 {
 		t.Errorf("%d packets arrived", count)
+	}
+}
+
+func TestPaddingIsCountedSeparately(t *testing.T) {
+	n := newNetwork(2)
+	n.send(0, 1, []byte("header"+strings.Repeat("\t", 94)), start)
+	n.send(0, 1, []byte("header"+strings.Repeat("x", 44)), start)
+	if n.sentBytes != 150 || n.paddingBytes != 100 {
+		t.Errorf("%d bytes with %d of padding", n.sentBytes, n.paddingBytes)
 	}
 }
 

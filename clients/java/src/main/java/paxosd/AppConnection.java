@@ -4,6 +4,8 @@ import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 import java.net.Socket;
 import java.nio.file.Path;
+import java.security.MessageDigest;
+import java.util.HexFormat;
 import paxosd.wire.Credentials;
 import paxosd.wire.LineReader;
 import paxosd.wire.Message;
@@ -156,12 +158,14 @@ final class AppConnection implements AutoCloseable {
         .with("load", message.load());
     try {
       Application.Writer writer = useFile(message, application);
+      Runnable addDigest = () -> done.with("digest", digestOf(message.save(), application.digest));
       if (writer != null) {
-        Thread thread = new Thread(() -> finishSave(writer, done), "paxosd-save");
+        Thread thread = new Thread(() -> finishSave(writer, addDigest, done), "paxosd-save");
         thread.setDaemon(true);
         thread.start();
         return;
       }
+      addDigest.run();
     } catch (Exception | Error error) {
       reportFailure(done, error);
     }
@@ -179,9 +183,10 @@ final class AppConnection implements AutoCloseable {
     return null;
   }
 
-  private void finishSave(Application.Writer writer, Message done) {
+  private void finishSave(Application.Writer writer, Runnable addDigest, Message done) {
     try {
       writer.write();
+      addDigest.run();
     } catch (Exception | Error error) {
       reportFailure(done, error);
     }
@@ -189,6 +194,18 @@ final class AppConnection implements AutoCloseable {
       send(done.toLine());
     } catch (IOException ignored) {
       // The serving thread detects a closed connection.
+    }
+  }
+
+  /** Returns the hash of the application's digest. It is empty if there is none, which does not fail the save. */
+  private static String digestOf(String path, Application.Digest<byte[]> digest) {
+    if (digest == null || path.isEmpty()) return "";
+    try {
+      return HexFormat.of().formatHex(MessageDigest.getInstance("SHA-256").digest(digest.of(Path.of(path))));
+    } catch (Exception | Error error) {
+      System.err.print("cannot compute the digest of " + path + ": ");
+      error.printStackTrace();
+      return "";
     }
   }
 
@@ -202,7 +219,7 @@ final class AppConnection implements AutoCloseable {
       throw new IllegalStateException(
           "the later handler needs timestamps, which this older node does not send; upgrade the node");
     }
-    if (transaction != null && !message.read()) transaction.open(message.entry());
+    if (transaction != null) transaction.open(message.entry(), message.read());
     boolean maySchedule = application.later != null && !message.read();
     PendingActions actions = maySchedule ? new PendingActions() : null;
     TimedRequest request = new TimedRequest(message, actions);
@@ -211,7 +228,8 @@ final class AppConnection implements AutoCloseable {
         .with("entry", message.entry())
         .with("read", message.read());
     try {
-      answer.with("value", handle(message, request, application));
+      String value = handle(message, request, application);
+      answer.with("value", maySchedule ? actions.fit(value) : value);
       if (maySchedule) actions.addTo(answer);
     } catch (AppException refusal) {
       answer.with("value", "error: " + refusal.getMessage());

@@ -1,6 +1,7 @@
 package paxosd;
 
 import java.io.IOException;
+import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
 import java.util.Map;
 import java.util.Objects;
@@ -59,6 +60,12 @@ public final class Application {
     void write() throws Exception;
   }
 
+  /** Computes a result that is equal for the snapshot files of equal states. */
+  @FunctionalInterface
+  public interface Digest<T> {
+    T of(Path file) throws Exception;
+  }
+
   final TimedHandler handler;
 
   /** Null if the application does not use time. */
@@ -70,6 +77,7 @@ public final class Application {
   Capture saver;
 
   StateFile loader;
+  Digest<byte[]> digest;
   private Database database;
   private long first;
   private String credentials;
@@ -135,6 +143,20 @@ public final class Application {
     saver = capture;
     loader = load;
     return this;
+  }
+
+  /**
+   * Given a completed snapshot file, {@code digest} returns bytes that are equal for equal states. The nodes
+   * compare their hash instead of the file. After a background save, it runs on that thread.
+   */
+  public Application digest(Digest<byte[]> digest) {
+    this.digest = digest;
+    return this;
+  }
+
+  /** Like {@link #digest}, for a function that returns text. */
+  public Application textDigest(Digest<String> digest) {
+    return digest(file -> digest.of(file).getBytes(StandardCharsets.UTF_8));
   }
 
   /** Lets the application resume from its own database after a restart. Requires {@link #keepsState}. */

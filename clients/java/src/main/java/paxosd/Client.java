@@ -36,7 +36,7 @@ import paxosd.wire.Server;
  */
 public final class Client implements AutoCloseable {
   /** The largest value that a cluster accepts, as measured by {@link #costOf}. */
-  private static final int MAX_VALUE_COST = 1_048_576;
+  static final int MAX_VALUE_COST = 1_048_576;
 
   private final Loop loop;
   private final Core core;

@@ -11,7 +11,7 @@ public interface Database {
 
   /**
    * Replaces the stored token in the transaction, and begins one if none is open. It is called before every
-   * change.
+   * change, and before the first read after one.
    */
   void store(String token) throws Exception;
 

@@ -12,6 +12,8 @@ final class Transaction {
   /** Null until the node has requested a commit. */
   private String stored;
 
+  private boolean followsWrite;
+
   Transaction(Database database) {
     this.database = database;
   }
@@ -25,6 +27,7 @@ final class Transaction {
   void commit(long entry, String token) {
     if (stored != null) check(entry);
     store(token);
+    followsWrite = false;
     attempt("commit the database at entry " + entry, () -> {
       database.commit();
       return null;
@@ -38,9 +41,13 @@ final class Transaction {
         + "upgrade it, and start this program with --app");
   }
 
-  /** Call before a write. If its handler commits, the node does not recognize this token. */
-  void open(long entry) {
-    store("open " + entry);
+  /** Call before each handler. */
+  void open(long entry, boolean isRead) {
+    // If the handler commits, the node does not recognize this token.
+    if (!isRead) store("open " + entry);
+    // The write may have committed its token and then changed more, so a rollback would not lose that token.
+    if (isRead && followsWrite) store("read " + entry);
+    followsWrite = !isRead;
   }
 
   /** Call after each handler. */

@@ -21,8 +21,6 @@ final class WatchStream {
   /** A node is pinged after this much idle time. */
   private static final double QUIET_MS = 15_000;
 
-  /** Polling interval for a node of an older release, which responds only once. */
-  private static final double POLL_MS = 1000;
 
   /**
    * Errors that every node would return. The last means that the client has seen an entry that this log
@@ -49,8 +47,6 @@ final class WatchStream {
   private Connection connection;
   private Loop.Timer timer;
 
-  /** Whether a poll of a node of an older release is scheduled. */
-  private boolean isPollDue;
   private int turn;
   private int attempts;
 
@@ -125,33 +121,25 @@ final class WatchStream {
 
   private void after(double delayMs, Runnable action) {
     if (timer != null) timer.cancel();
-    isPollDue = false;
     timer = loop.after(delayMs, action);
   }
 
   private void take(Received message) {
-    if (message.isPong() && isPollDue) return;
     // Schedules a ping for when the connection has been idle.
     after(QUIET_MS, this::question);
     if (message.isPong()) return;
-    if (message.type() == Message.CLIENT_RESPONSE && message.read()) {
+    if (message.type() == Message.CLIENT_RESPONSE && message.read() && !message.watch()) {
+      refused("malformed", "the node does not support watches; upgrade it");
+    } else if (message.type() == Message.CLIENT_RESPONSE && message.read()) {
       attempts = 0;
       failures.clear();
       tell(new News(message.value(), message.entry()));
-      if (message.watch()) return;
-      after(POLL_MS, this::poll);
-      isPollDue = true;
     } else if (message.type() == Message.CLIENT_REDIRECT) {
       named = message.leader();
       leave("no-leader", "the node has no application that serves reads");
     } else if (message.type() == Message.ERROR) {
       refused(message.code(), Credentials.advise(message.code(), message.text(), context.credentials()));
     }
-  }
-
-  private void poll() {
-    ask();
-    after(QUIET_MS, this::question);
   }
 
   private void tell(News news) {

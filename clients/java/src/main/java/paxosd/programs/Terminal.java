@@ -14,7 +14,7 @@ import java.util.List;
 
 /** Command-line input and output in UTF-8, regardless of the default charset. */
 final class Terminal {
-  private static final String VERSION = "1.1.0";
+  private static final String VERSION = "2.0.0";
 
   private Terminal() {}
 

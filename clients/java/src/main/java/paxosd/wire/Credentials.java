@@ -3,6 +3,7 @@ package paxosd.wire;
 import java.io.IOException;
 import java.net.Socket;
 import java.nio.ByteBuffer;
+import java.nio.charset.CharacterCodingException;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.InvalidPathException;
@@ -208,16 +209,12 @@ public final class Credentials {
 
   /** Decodes UTF-8, removes a byte-order mark and trailing whitespace, and converts line endings to LF. */
   private String decode(byte[] bytes) {
-    if (isUtf16(bytes)) throw new IllegalArgumentException(path + " is encoded as UTF-16; save it as UTF-8");
-    String text = new String(bytes, StandardCharsets.UTF_8).replaceFirst("^\ufeff", "");
-    return text.lines().map(String::stripTrailing).collect(Collectors.joining("\n"));
-  }
-
-  /** Whether a file starts with a UTF-16 byte-order mark, or with an ASCII character in UTF-16. */
-  private static boolean isUtf16(byte[] bytes) {
-    if (bytes.length < 2) return false;
-    char first = ByteBuffer.wrap(bytes).getChar();
-    return first == 0xfeff || first == 0xfffe || (bytes[0] == 0) != (bytes[1] == 0);
+    try {
+      String text = StandardCharsets.UTF_8.newDecoder().decode(ByteBuffer.wrap(bytes)).toString();
+      return text.replaceFirst("^\ufeff", "").lines().map(String::stripTrailing).collect(Collectors.joining("\n"));
+    } catch (CharacterCodingException error) {
+      throw new IllegalArgumentException(path + " is not UTF-8 text; save it as UTF-8");
+    }
   }
 
   private Identity parse(String text) {

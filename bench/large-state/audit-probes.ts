@@ -1,0 +1,134 @@
+/** The load and the observations of the `audits` measurement. They use only files, logs and `/proc`. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
+import { treeCpu_us } from '../proc.js';
+import { quantile } from '../stats.js';
+import { BenchError, until } from '../wait.js';
+import { hasUnfinishedSnapshot } from './events.js';
+import type { LedgerCluster, Machine } from './ledger-cluster.js';
+
+export const WRITERS = 16;
+
+/** Even a small draft exists for longer, because the nodes poll for the verdict every 20 ms. */
+const DRAFT_POLL_MS = 10;
+const POLL_MS = 100;
+
+export interface WriteWindow {
+  readonly duration_ms: number;
+  readonly per_second: number;
+  readonly p99_ms: number;
+}
+
+/** Measures the writes that end while `period` runs. */
+export type MeasureWindow = (period: () => Promise<unknown>) => Promise<WriteWindow>;
+
+/** Runs `action` while `WRITERS` requests are in flight. */
+export async function underWrites<T>(
+  cluster: LedgerCluster,
+  action: (measure: MeasureWindow) => Promise<T>,
+): Promise<T> {
+  const client = cluster.client();
+  const end = new AbortController();
+  let latencies_ms: number[] = [];
+  const write = async (): Promise<void> => {
+    while (!end.signal.aborted) {
+      const sent_ms = performance.now();
+      await client.request('add other');
+      latencies_ms.push(performance.now() - sent_ms);
+    }
+  };
+  const measure: MeasureWindow = async (period) => {
+    const began_ms = performance.now();
+    latencies_ms = [];
+    await period();
+    const duration_ms = performance.now() - began_ms;
+    const per_second = (1000 * latencies_ms.length) / duration_ms;
+    return { duration_ms, per_second, p99_ms: quantile(latencies_ms, 0.99) };
+  };
+  try {
+    const writers = Promise.all(Array.from({ length: WRITERS }, write));
+    const [result] = await Promise.all([action(measure).finally(() => end.abort()), writers]);
+    return result;
+  } finally {
+    end.abort();
+    client.close();
+  }
+}
+
+/** Counts audits. One lasts while any node has a draft, which is a snapshot file without the node's part. */
+export class AuditWatch implements Disposable {
+  #begun = 0;
+  #ended = 0;
+  readonly #timer = setInterval(() => this.#poll(), DRAFT_POLL_MS);
+
+  constructor(private readonly cluster: LedgerCluster) {}
+
+  #poll(): void {
+    if (this.cluster.members.some(hasUnfinishedSnapshot)) this.#begun = this.#ended + 1;
+    else this.#ended = this.#begun;
+  }
+
+  /** Waits until an audit is in progress, or has passed. `onQuiet` is called periodically before that. */
+  async #begin(onQuiet: () => void, poll_ms: number): Promise<number> {
+    const number = this.#ended + 1;
+    const hasBegun = (): number | undefined => {
+      if (this.#begun >= number) return number;
+      onQuiet();
+      return undefined;
+    };
+    return until('the start of an audit', this.cluster.options.timeout_ms, hasBegun, poll_ms);
+  }
+
+  /** Waits for the start of an audit, and resolves to its number. */
+  begin(): Promise<number> {
+    return this.#begin(() => undefined, DRAFT_POLL_MS);
+  }
+
+  /** Waits for the end of an audit, by default the current or the next one. */
+  async end(number = this.#ended + 1): Promise<void> {
+    const { timeout_ms } = this.cluster.options;
+    await until('the end of an audit', timeout_ms, () => this.#ended >= number || undefined);
+  }
+
+  /** The CPU time of each machine in the next audit, including its application. The cluster must be idle. */
+  async cpu_ms(machines: readonly Machine[]): Promise<number[]> {
+    const sample = (): number[] => machines.map(({ node }) => treeCpu_us([node.pid]) / 1000);
+    let before = sample();
+    const resample = (): void => {
+      before = sample();
+    };
+    await this.end(await this.#begin(resample, POLL_MS));
+    return sample().map((cpu_ms, i) => cpu_ms - (before[i] ?? 0));
+  }
+
+  [Symbol.dispose](): void {
+    clearInterval(this.#timer);
+  }
+}
+
+/** Changes a row that no response reveals, and resolves to the time until the node has repaired it. */
+export async function repair_ms({ options }: LedgerCluster, { node, home }: Machine): Promise<number> {
+  const execute = (sql: string): unknown => {
+    using database = new DatabaseSync(join(home, 'ledger.db'), { timeout: options.timeout_ms });
+    return database.prepare(sql).get();
+  };
+  const repairs = (): number =>
+    readFileSync(`${node.directory}.log`, 'utf8').split('"code":"state-repaired"').length;
+  const before = repairs();
+  if (execute('update postings set amount = -1 where id = 1 returning id') === undefined) {
+    throw new BenchError(`audits: the database of ${node.name} has no row to change`);
+  }
+  const began_ms = performance.now();
+  await until(
+    `the repair of ${node.name}`,
+    options.timeout_ms,
+    () => repairs() > before || undefined,
+    POLL_MS,
+  );
+  const elapsed_ms = performance.now() - began_ms;
+  if (execute('select id from postings where id = 1 and amount >= 0') === undefined) {
+    throw new BenchError(`audits: ${node.name} has logged a repair, but its row is still changed`);
+  }
+  return elapsed_ms;
+}

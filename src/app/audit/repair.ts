@@ -1,0 +1,525 @@
+/**
+ * Returns an application whose state differs to service (docs/design/audits.md, "Repair"). `nextRepairStep` decides,
+ * and this class executes one step at a time.
+ *
+ * Invariants:
+ *
+ * - A state is set aside, and the finding is durable, before the application's files are replaced.
+ * - While there is a finding, the application serves no read and saves no snapshot. As a leader it receives no entry
+ *   whose response a client could be waiting for, unless its state is the adopted one.
+ * - A finding ends only if a fingerprint is equal, the node leads with the adopted state, or the log replaces all states.
+ */
+import type { Condition } from '../../cluster/conditions/condition.js';
+import { isCurrent } from '../../cluster/snapshots/snapshot-audits.js';
+import { list } from '../../common/english-list.js';
+import { describeError } from '../../common/errors.js';
+import { printable } from '../../common/logging.js';
+import { runsActiveVersion } from '../../core/state/versions.js';
+import { entry as entryOf, type AgentIndex, type Entry } from '../../core/types/ids.js';
+import type { AnnouncedAudit, Doubt } from '../../core/types/message.js';
+import { quorumSize } from '../../core/types/quorum.js';
+import type { Finding } from '../../journal/application-metadata.js';
+import type { SetAsideState } from '../../snapshots/set-aside-states.js';
+import { doubtCondition, doubtOf, entryOfDoubt } from './doubt.js';
+import { differingParts, type Comparison } from './fingerprint-text.js';
+import { basisOf, peerAudits, storeResult, type AuditParts } from './parts.js';
+import {
+  isContested,
+  judgeRebuild,
+  mayOffer,
+  nextRepairStep,
+  type Contest,
+  type LeaderView,
+  type RepairStep,
+} from './repair-step.js';
+import { SkippedError, type AuditDraft, type Sample, type Sampler } from './sampler.js';
+
+/** The pause after a step has failed. */
+const RETRY_MS = 1_000;
+
+/** A rebuilt application that fails to save this often has no second fingerprint. */
+const MAX_FAILED_SAVES = 3;
+
+/** Bounds the names of the tables in a message, and in the stored finding. */
+const MAX_DETAIL_LENGTH = 200;
+
+export interface RepairOptions {
+  readonly sampler: Sampler;
+  /** See `SnapshotAudits.verified_to`. */
+  readonly verifiedTo: () => Entry;
+  /** See `LeaderView.has_all_votes`. */
+  readonly hasAllVotes: () => boolean;
+  /** Called when a doubt has begun, changed or ended. */
+  readonly onChange: () => void;
+}
+
+/** The last state that an audit has verified or a rebuild has produced, with its fingerprint if that is known. */
+interface CheckedState {
+  readonly entry: Entry;
+  readonly fingerprint?: string;
+}
+
+export class Repair {
+  #finding: Finding | undefined;
+  /** The number of findings that a rebuild has ended. */
+  repairs = 0;
+  /** A step that must succeed before any other: it preserves the state that the next ones replace. */
+  #preserve: (() => Promise<void>) | undefined;
+  #working: Promise<void> | undefined;
+  #retry_at_ms = -Infinity;
+  #failed_saves = 0;
+  readonly #stopping = new AbortController();
+  /** The state that the current repair has set aside. */
+  #set_aside: SetAsideState | undefined;
+  /** The challenge of a response that this leader is replaying, and the process that it has replaced. */
+  #replay: { readonly end: Entry; readonly replaced_run: number } | undefined;
+  #checked: CheckedState;
+  /** A run whose files have been replaced, so that a rebuild would run other code. */
+  #irreplaceable_run: number | undefined;
+  /** See `DoubtInputs`. */
+  #differs_again = false;
+  /** An application that has once needed another's state is not known to be deterministic. */
+  #has_adopted = false;
+  #offer: { readonly entry: Entry; readonly member: AgentIndex } | undefined;
+
+  constructor(
+    private readonly parts: AuditParts,
+    private readonly options: RepairOptions,
+  ) {
+    this.#finding = parts.note.finding;
+    this.#checked = { entry: parts.note.verified_to };
+  }
+
+  /** The finding concerns the active version, so a standby ignores it. */
+  get finding(): Finding | undefined {
+    return runsActiveVersion(this.parts.state) ? this.#finding : undefined;
+  }
+
+  get #concedes(): boolean {
+    return this.parts.note.conceded_at === basisOf(this.parts.state);
+  }
+
+  get #is_as_adopted(): boolean {
+    const { application } = this.parts;
+    const { stage, source } = this.finding ?? {};
+    if (stage !== 'adopted' || application.answers.difference !== undefined) return false;
+    return application.start_entry === source && application.first_executed === undefined;
+  }
+
+  get doubt(): Doubt | undefined {
+    const { difference, verdict } = this.parts.application.answers;
+    if (this.#finding === undefined && difference === undefined) return undefined;
+    if (!runsActiveVersion(this.parts.state)) return undefined;
+    return doubtOf({
+      finding: this.#finding,
+      difference,
+      verdict,
+      may_challenge: !this.#has_adopted,
+      concedes: this.#concedes,
+      is_as_adopted: this.#is_as_adopted,
+      differs_again: this.#differs_again,
+    });
+  }
+
+  /** The doubt, unless the node could take over nevertheless. */
+  get #blocking_doubt(): Doubt | undefined {
+    return this.#is_as_adopted ? undefined : this.doubt;
+  }
+
+  get differs_at(): Entry | undefined {
+    const doubt = this.#blocking_doubt;
+    return doubt && entryOfDoubt(doubt);
+  }
+
+  get condition(): Condition | undefined {
+    const doubt = this.#blocking_doubt;
+    const is_last_resort = (): boolean => this.#leads && this.#successor === undefined;
+    return doubt && doubtCondition(doubt, this.#finding?.detail ?? '', is_last_resort());
+  }
+
+  get #leads(): boolean {
+    return this.parts.state.proposer.term !== undefined;
+  }
+
+  get #successor(): AgentIndex | undefined {
+    const { state, handover } = this.parts;
+    return state.learner.membership.voters.find(
+      (one) => one !== state.config.self && handover.isEligible(one),
+    );
+  }
+
+  /** See `Auditor.limit`. */
+  get limit(): Entry | undefined {
+    const { finding } = this;
+    if (finding?.stage === 'rebuilding') return finding.entry;
+    return finding !== undefined && this.#leads && !this.#is_as_adopted ? finding.entry : undefined;
+  }
+
+  /** See `Auditor.base`: the adopted snapshot, or else the newest verified one, or else the oldest. */
+  get base(): Entry | undefined {
+    const { state, snapshots } = this.parts;
+    const end = this.doubt?.end ?? this.#replay?.end ?? (this.#concedes ? Infinity : undefined);
+    if (end === undefined) return undefined;
+    const last = this.doubt?.is_response === false ? end : end - 1;
+    const source = this.#finding?.source;
+    if (source !== undefined && snapshots.kept.includes(source)) return source;
+    const usable = snapshots.kept.filter((entry) => entry <= last && isCurrent(entry, state.learner));
+    return usable.findLast((entry) => entry <= this.options.verifiedTo()) ?? usable[0];
+  }
+
+  /** Whether an audit or a rebuild has ever supported this node's state. */
+  get is_checked(): boolean {
+    return this.#checked.entry > 0;
+  }
+
+  get #contest(): Contest {
+    const peers = peerAudits(this.parts).filter(({ is_able, doubt }) => is_able || doubt !== undefined);
+    return {
+      peers: peers.map(({ doubt }) => ({ doubt })),
+      checked_to: entryOf(Math.max(this.#checked.entry, basisOf(this.parts.state))),
+      has_all_votes: this.options.hasAllVotes(),
+    };
+  }
+
+  /** See `SnapshotAudits.is_suspect`. */
+  get is_suspect(): boolean {
+    if (this.finding !== undefined || this.#concedes) return true;
+    return this.parts.note.has_led && isContested(this.#contest);
+  }
+
+  get #leader_view(): LeaderView | undefined {
+    const { state, application, isUpgrading } = this.parts;
+    const { term } = state.proposer;
+    if (term === undefined) return undefined;
+    const can_save = application.is_everywhere && application.can_save_draft && application.has_started;
+    const can_restart = this.#replay === undefined && this.#irreplaceable_run !== application.runs;
+    return {
+      ...this.#contest,
+      quorum: quorumSize(state.learner.membership.voters.length),
+      successor: this.doubt && this.#successor,
+      has_caught_up: (application.applied ?? 0) >= term.gap + term.inherited.length,
+      can_rebuild: can_save && can_restart && !isUpgrading(),
+    };
+  }
+
+  /** Whether a member needs this leader's state, and may have that of entry `saved`. */
+  mayOffer(saved: Entry): boolean {
+    const leader = this.doubt === undefined && this.#replay === undefined ? this.#leader_view : undefined;
+    if (leader?.peers.some(({ doubt }) => doubt?.needs_state === true) !== true) return false;
+    return isCurrent(saved, this.parts.state.learner) && mayOffer(saved, leader);
+  }
+
+  /** Call with each greeting of the leader. */
+  onOffer(entry: Entry, member: AgentIndex): void {
+    if (entry > 0 && this.parts.application.is_everywhere) this.#offer = { entry, member };
+  }
+
+  /** Call with a sample that is damaged or differs from the reference. */
+  onDifference(sample: Sample, verdict: AnnouncedAudit | undefined): void {
+    const { state, snapshots, log } = this.parts;
+    const { draft, fingerprint, damage } = sample;
+    this.#differs_again = this.doubt !== undefined;
+    // The repair in progress already replaces this state.
+    if (this.doubt !== undefined) return void snapshots.drafts.discard(draft);
+    const reference = verdict?.reference ?? '';
+    const detail = printable(damage ?? list(differingParts(fingerprint, reference)), MAX_DETAIL_LENGTH);
+    const what = damage === undefined ? 'differs from that of another node' : 'is damaged';
+    const text = `the application's state at entry ${draft.entry} ${what}; rebuilding it from a snapshot and the log`;
+    log('error', 'state-differs', text, { entry: draft.entry, ...(detail !== '' && { detail }) });
+    const finding: Finding = {
+      stage: 'rebuilding',
+      entry: draft.entry,
+      basis: basisOf(state),
+      result: fingerprint.text,
+      reference,
+      detail,
+      may_challenge: verdict?.is_verified === false && !this.#has_adopted,
+      is_challenged: false,
+    };
+    this.#setFinding(finding);
+    this.#preserve = () => this.#setAside(draft, finding);
+  }
+
+  /** The audits of an idle cluster share one entry, and the state may have been edited since the first. */
+  #revokeCheckIfEdited({ entry, is_verified, has_difference, reference }: AnnouncedAudit): void {
+    const is_edited = has_difference && !is_verified && reference !== this.#checked.fingerprint;
+    if (is_edited && entry <= this.#checked.entry) this.#checked = { entry: entryOf(Math.max(0, entry - 1)) };
+  }
+
+  /** Call with any other sample. Returns whether the state is free of doubt now. */
+  onCompared(comparison: Comparison, verdict: AnnouncedAudit): boolean {
+    const { application, note, log } = this.parts;
+    const { entry, is_verified, reference } = verdict;
+    const { finding } = this;
+    this.#revokeCheckIfEdited(verdict);
+    if (application.answers.difference !== undefined || this.#working !== undefined) return false;
+    const is_equal = comparison === 'equal' && is_verified;
+    if (is_equal) {
+      if (note.has_led && !this.#leads) storeResult(this.parts, { has_led: undefined });
+      this.#checked = { entry, fingerprint: reference };
+    }
+    if (finding === undefined) {
+      if (note.conceded_at !== undefined) storeResult(this.parts, { conceded_at: undefined });
+      return true;
+    }
+    // An adopted state is equal by construction, until it has executed entries.
+    const is_tested = finding.stage !== 'adopted' || (application.first_executed ?? entry) < entry;
+    const is_by_response = finding.reference === '' && finding.stage === 'adopted';
+    if (!is_tested || !(is_equal || is_by_response)) return false;
+    log('info', 'state-repaired', "the application's state no longer differs", { entry });
+    this.#setFinding(undefined);
+    storeResult(this.parts, { finding: undefined });
+    // The state that it has set aside was the right one.
+    if (finding.stage === 'reproduced' && this.#set_aside?.kind === 'follower') {
+      this.#preserve = () => this.#removeSetAside().finally(() => (this.#preserve = undefined));
+    }
+    return true;
+  }
+
+  #setFinding(finding: Finding | undefined): void {
+    this.#finding = finding;
+    this.#failed_saves = 0;
+    this.parts.application.reassess();
+    this.options.onChange();
+  }
+
+  /** Stores a finding durably. One that makes the node serve again takes effect only then. */
+  async #storeFinding(finding: Finding | undefined): Promise<void> {
+    await this.parts.note.keep({ finding });
+    this.#setFinding(finding);
+  }
+
+  poll(): void {
+    const { state, application, note, time } = this.parts;
+    if (this.#leads && application.is_everywhere && !note.has_led) storeResult(this.parts, { has_led: true });
+    this.#checkReplay();
+    const step = nextRepairStep({
+      finding: this.#finding,
+      doubt: this.doubt,
+      basis: basisOf(state),
+      is_as_adopted: this.#is_as_adopted,
+      offer: this.#offer?.entry ?? entryOf(0),
+      leader: runsActiveVersion(state) ? this.#leader_view : undefined,
+    });
+    // Clients must not wait for a step that is in progress.
+    if (step.type === 'transfer' && !this.parts.handover.is_in_progress) {
+      this.parts.handover.forceTransfer(step.to, false);
+    }
+    if (this.#working !== undefined || this.#stopping.signal.aborted || time.now_ms() < this.#retry_at_ms) {
+      return;
+    }
+    const working = this.#preserve?.() ?? this.#execute(step);
+    this.#working = working
+      ?.catch((error: unknown) => this.#onFailure(error))
+      .finally(() => (this.#working = undefined));
+  }
+
+  #onFailure(error: unknown): void {
+    const { time, log } = this.parts;
+    this.#retry_at_ms = time.now_ms() + RETRY_MS;
+    if (this.#stopping.signal.aborted || error instanceof SkippedError) return;
+    log('warn', 'repair-waits', `cannot repair the application's state: ${describeError(error)}; will retry`);
+  }
+
+  #execute(step: RepairStep): Promise<void> | undefined {
+    switch (step.type) {
+      case 'wait':
+      case 'transfer':
+        return undefined;
+      case 'forget':
+        this.parts.application.rebuild();
+        return this.#storeFinding(undefined);
+      case 'recheck':
+        return runsActiveVersion(this.parts.state) ? this.#recheck(step.finding) : undefined;
+      case 'adopt':
+        return this.#adopt(step.least);
+      case 'take-over':
+        return this.#storeFinding(undefined);
+      case 'concede':
+        return this.#concede(step.challenge);
+      case 'rewrite':
+        this.rewrite(entryOf(step.end - 1));
+        return undefined;
+    }
+  }
+
+  /** Preserves the state that is in doubt, and then replaces it. */
+  async #setAside(draft: AuditDraft, finding: Finding | undefined): Promise<void> {
+    const { state, application, snapshots, note } = this.parts;
+    const { has_led } = note;
+    const kind = has_led ? 'leader' : 'follower';
+    const to = has_led ? state.learner.committed : draft.entry;
+    const from = entryOf(Math.min(this.options.verifiedTo(), draft.entry));
+    this.#set_aside = await snapshots.set_aside.add(draft.app_file, { kind, from, to });
+    await snapshots.drafts.discard(draft);
+    this.#preserve = async () => {
+      await note.keep({ finding, ...(has_led && { conceded_at: basisOf(state) }) });
+      this.#preserve = undefined;
+      application.rebuild();
+      this.#setFinding(finding);
+    };
+    await this.#preserve();
+  }
+
+  async #recheck(finding: Finding): Promise<void> {
+    const { application, snapshots, log } = this.parts;
+    const sample = await this.#sampleRebuilt(finding.entry);
+    const outcome = judgeRebuild(finding, sample?.fingerprint.text ?? '');
+    const { entry } = finding;
+    if (outcome === 'repaired' && sample !== undefined) {
+      // It supersedes any snapshot of the wrong state.
+      await snapshots.drafts.retain(sample.draft);
+      this.repairs++;
+      this.#checked = { entry, fingerprint: sample.fingerprint.text };
+      log('info', 'state-repaired', "rebuilt the application's state", { entry, ...this.#file_field });
+      return this.#storeFinding(undefined);
+    }
+    if (sample !== undefined) await snapshots.drafts.discard(sample.draft);
+    if (outcome === 'confirmed') return this.#confirm({ entry, fingerprint: finding.result });
+    const text =
+      `the application's state at entry ${entry} still differs after a rebuild. ` +
+      'The other state is wrong, the application is nondeterministic, or the programs or the machines differ';
+    log('error', 'state-differs', text, { entry, ...(finding.detail !== '' && { detail: finding.detail }) });
+    if (outcome === 'unexplained') await this.#markUnexplained();
+    // An unverified snapshot may contain the difference, and would reproduce even a random one.
+    const may_challenge = finding.may_challenge && application.start_entry <= this.options.verifiedTo();
+    await this.#storeFinding({
+      ...finding,
+      stage: outcome === 'reproduced' ? outcome : 'unexplained',
+      may_challenge,
+    });
+  }
+
+  get #file_field(): { readonly set_aside?: string } {
+    return this.#set_aside === undefined ? {} : { set_aside: this.#set_aside.path };
+  }
+
+  /** Resolves to undefined if the application cannot save its state before that entry. */
+  async #sampleRebuilt(entry: Entry): Promise<Sample | undefined> {
+    const { application } = this.parts;
+    try {
+      return await this.options.sampler.take(entry, this.#stopping.signal, true);
+    } catch (error) {
+      const is_past = (application.next ?? 0) > entry;
+      const has_failed = !(error instanceof SkippedError) && application.can_save_draft;
+      if (has_failed) this.#failed_saves++;
+      if (is_past || this.#failed_saves >= MAX_FAILED_SAVES) return undefined;
+      throw error;
+    }
+  }
+
+  /** An adoption would otherwise end the only evidence of nondeterminism. */
+  async #markUnexplained(): Promise<void> {
+    const { set_aside } = this.parts.snapshots;
+    const state = this.#set_aside;
+    if (state?.kind !== 'follower' || !set_aside.states.some(({ path }) => path === state.path)) return;
+    this.#set_aside = await set_aside.add(state.path, { ...state, kind: 'unexplained' });
+  }
+
+  async #concede({ end, is_response, result, reference }: Doubt): Promise<void> {
+    const { state, application, recordResponses, log } = this.parts;
+    const { runs } = application;
+    if (!(await application.mayRestart())) {
+      this.#irreplaceable_run = runs;
+      return;
+    }
+    const { term } = state.proposer;
+    if (term === undefined || this.doubt !== undefined || this.#leader_view?.can_rebuild !== true) return;
+    const text = `the other nodes have reproduced another result before entry ${end}; rebuilding the leader's state to check it`;
+    // Nothing is admitted from here on, so the draft has all that clients have seen.
+    const finding = { stage: 'rebuilding', basis: basisOf(state), detail: '', may_challenge: false } as const;
+    this.#setFinding({ ...finding, entry: term.next, result: '', reference: '', is_challenged: true });
+    const draft = await this.options.sampler
+      .save(term.next, this.#stopping.signal, true)
+      .catch((error: unknown) => {
+        this.#setFinding(undefined);
+        throw error;
+      });
+    log('error', 'state-differs', text, { entry: end });
+    recordResponses();
+    if (is_response) this.#replay = { end, replaced_run: application.runs };
+    const challenged = { ...finding, entry: end, result: reference, reference: result, is_challenged: true };
+    // A replay checks the responses by itself, so it needs no finding.
+    this.#preserve = () => this.#setAside(draft, is_response ? undefined : challenged);
+  }
+
+  /** The challenge of a response has failed once a new process has reproduced that response. */
+  #checkReplay(): void {
+    const { application } = this.parts;
+    const replay = this.#replay;
+    if (replay === undefined || this.#preserve !== undefined || application.runs === replay.replaced_run) {
+      return;
+    }
+    if (application.answers.is_final) this.#replay = undefined;
+    else if (this.doubt === undefined && (application.applied ?? 0) >= replay.end) {
+      this.#replay = undefined;
+      this.#preserve = async () => {
+        await this.#confirm({ entry: replay.end });
+        this.#preserve = undefined;
+      };
+    }
+  }
+
+  async #removeSetAside(): Promise<void> {
+    if (this.#set_aside !== undefined) await this.parts.snapshots.set_aside.remove(this.#set_aside);
+    this.#set_aside = undefined;
+  }
+
+  async #confirm(checked: CheckedState): Promise<void> {
+    const { note, log } = this.parts;
+    this.#checked = checked;
+    log(
+      'info',
+      'state-repaired',
+      "the leader's state follows from the log, so the machines or the programs differ",
+    );
+    await this.#removeSetAside();
+    await note.keep({ conceded_at: undefined });
+    await this.#storeFinding(undefined);
+  }
+
+  async #adopt(least: Entry): Promise<void> {
+    const { state, application, snapshots, copy, log } = this.parts;
+    const offer = this.#offer;
+    const { doubt } = this;
+    if (offer === undefined || doubt === undefined || state.learner.committed < least) return;
+    const basis = basisOf(state);
+    // A snapshot up to the entry of the doubt may be this node's own.
+    if (snapshots.newest < least || snapshots.newest <= doubt.end) await copy(least, offer.member);
+    await snapshots.drafts.removeTwins();
+    const source = snapshots.newest;
+    if (this.doubt?.needs_state !== true || !isCurrent(source, state.learner)) return;
+    const known = this.#finding ?? { entry: entryOfDoubt(doubt), result: '', reference: '', detail: '' };
+    const finding: Finding = {
+      ...known,
+      stage: 'adopted',
+      basis,
+      source,
+      may_challenge: false,
+      is_challenged: false,
+    };
+    await this.#markUnexplained();
+    await this.parts.note.keep({ finding });
+    this.#has_adopted = true;
+    log('warn', 'state-adopted', "loading the leader's state, because the application's own differs", {
+      entry: source,
+    });
+    application.rebuild();
+    this.#setFinding(finding);
+  }
+
+  /** Proposes to continue from the state with which this leader's application has started. */
+  rewrite(void_from: Entry): void {
+    const { state, application, propose } = this.parts;
+    const version = application.version ?? state.learner.active_version?.version;
+    const is_known = application.applied !== undefined && version !== undefined;
+    if (is_known) propose({ version, from: application.start_entry, void_from });
+  }
+
+  /** Resolves when no step is running. */
+  async stop(): Promise<void> {
+    this.#stopping.abort();
+    this.options.sampler.poll();
+    await this.#working;
+  }
+}

@@ -1,0 +1,129 @@
+/**
+ * The problems `app-diverged` and `state-set-aside`.
+ *
+ * Invariant: no advice deletes a state that may be the only one that clients saw.
+ */
+import { commandsVia } from '../../../cluster/members/commands.js';
+import type { MemberList } from '../../../cluster/members/member-list.js';
+import { printable } from '../../../common/logging.js';
+import type { Problem } from '../problem.js';
+import type { SelfReport } from '../self-report.js';
+import type { SetAside, StateDoubt } from './read-status.js';
+import { nodesText } from './reasons.js';
+
+interface Inputs {
+  readonly list: MemberList;
+  readonly reports: ReadonlyMap<number, SelfReport>;
+  readonly has_key: boolean;
+}
+
+/** The command is shown apart from its remedy, and must not read as the next step in every case. */
+export const REWRITE_WARNING =
+  'Use the first remedy that applies. The command below is only for the last one, and can change ' +
+  'results that clients have received.';
+
+const NONDETERMINISM =
+  'The application is probably nondeterministic: look for a stored clock reading or random number, or for rows ' +
+  'that it inserts at its start. "paxosd conform app" finds those.';
+
+const NO_FAILOVER = `${NONDETERMINISM} Until you deploy a fix as a new version, there is no automatic failover.`;
+
+const ADVICE: Readonly<Record<StateDoubt['stage'], string>> = {
+  rebuilding: 'The node repairs itself from a snapshot and the log, so no action is needed.',
+  reproduced:
+    'A rebuild gave the same result, so it follows from the log there. If the program or a dependency has ' +
+    'changed, restore it, or give the change a new --app-version. Otherwise compare the time zones, locales and ' +
+    'libraries of the machines. If a voter is down or runs an earlier release, start or upgrade it, so that a ' +
+    'majority can decide.',
+  unexplained: NO_FAILOVER,
+  adopted: NO_FAILOVER,
+};
+
+/** For a node without audits, which only compares responses. */
+const UNAUDITED_ADVICE =
+  'It is a different version or is nondeterministic. Start that node with the previous program.';
+
+interface Divergence {
+  readonly id: number;
+  /** Completes "The application on node 1 …". */
+  readonly finding: string;
+  readonly advice: string;
+  readonly command?: string;
+}
+
+export function divergences({ list, reports, has_key }: Inputs): Problem[] {
+  const all = list.members.flatMap(({ id, address }): Divergence[] => {
+    const report = reports.get(id);
+    const divergence = report && divergenceOf(report);
+    if (report === undefined || divergence === undefined) return [];
+    const { suggestion } = report;
+    if (suggestion?.command.startsWith('rewrite ') !== true) return [divergence];
+    // The remedies of a new version already end with the rewrite.
+    const last = report.reason_code === 'app-diverged' ? ' As a last resort, accept this node’s state.' : '';
+    const advice = `It cannot serve requests: ${suggestion.text}.${last} ${REWRITE_WARNING}`;
+    return [{ ...divergence, advice, command: commandsVia(address, has_key)(suggestion.command) }];
+  });
+  // The other remedies assume that the leader has the state that clients saw.
+  const is_blocked = all.some(({ command }) => command !== undefined);
+  return all.map((divergence) => {
+    const { id, finding, advice, command } = divergence;
+    // Nodes that differ alike have one cause, so the first problem names them all.
+    const alike = all.filter((other) => other.finding === finding && other.advice === advice);
+    const is_shown = command !== undefined || (!is_blocked && alike[0] === divergence);
+    const ids = is_shown ? alike.map((other) => other.id) : [id];
+    return {
+      text: `The application on ${nodesText(ids)} ${finding}.`,
+      advice,
+      ...(command !== undefined && { command }),
+      ...(!is_shown && { explained_by: 'app-diverged' }),
+    };
+  });
+}
+
+function divergenceOf({ member: id, audit, differs_at }: SelfReport): Divergence | undefined {
+  if (audit?.doubt) return { id, finding: findingOf(audit.doubt), advice: ADVICE[audit.doubt.stage] };
+  if (differs_at === null) return undefined;
+  const finding = findingOf({ entry: differs_at, is_response: true, detail: '' });
+  return { id, finding, advice: UNAUDITED_ADVICE };
+}
+
+function findingOf({ entry, is_response, detail }: Omit<StateDoubt, 'stage'>): string {
+  const where = detail === '' ? '' : ` (${printable(detail, Infinity)})`;
+  const what = is_response ? 'its response differs from the one that clients received' : 'its state differs';
+  return `diverged at entry ${entry}: ${what}${where}`;
+}
+
+export function setAsideStates({ list, reports }: Inputs): Problem[] {
+  const has_doubt = [...reports.values()].some(({ audit }) => audit?.doubt);
+  return list.members.flatMap(({ id }) => {
+    const { set_aside = [], doubt = null } = reports.get(id)?.audit ?? {};
+    return set_aside.flatMap((state): Problem[] => {
+      if (state.kind === 'follower') return [];
+      if (state.kind === 'leader') return [servedState(id, state, has_doubt)];
+      return [{ ...unexplainedState(id, state), ...(doubt !== null && { explained_by: 'app-diverged' }) }];
+    });
+  });
+}
+
+/** While a node is in doubt, it is not settled which state is the right one. */
+function servedState(id: number, { from, to, path }: SetAside, has_doubt: boolean): Problem {
+  const entries = from === to ? `at entry ${to}` : `between entries ${from} and ${to}`;
+  const end = has_doubt
+    ? 'Keep the file while any node differs.'
+    : 'Then delete the file to acknowledge this problem.';
+  return {
+    text: `Node ${id} has served a state that differed, so its responses ${entries} may have been wrong.`,
+    advice:
+      `The state that clients saw is in ${printable(path, Infinity)} on that node, and may be its only copy. ` +
+      `Inspect it, and repeat any change that you need as a request. ${end}`,
+  };
+}
+
+function unexplainedState(id: number, { to, path }: SetAside): Problem {
+  return {
+    text: `The state of node ${id} at entry ${to} still differed after a rebuild.`,
+    advice:
+      `${NONDETERMINISM} That state is in ${printable(path, Infinity)} on that node. ` +
+      'Inspect it, and delete the file to acknowledge this problem.',
+  };
+}

@@ -1,0 +1,44 @@
+/**
+ * An application with a SQLite database, as in the guide: `node sqlite-app.js FILE`.
+ *
+ *     add NAME      adds 1 to a balance, and returns it
+ *     touch NAME    the same, but returns "ok"
+ *     random NAME   stores a random balance, and returns "ok"
+ */
+import { randomInt } from 'node:crypto';
+import { backup, DatabaseSync } from 'node:sqlite';
+import { runApp } from '../../clients/typescript/app.js';
+
+const FILE = process.argv[2] ?? 'app.db';
+
+const db = new DatabaseSync(FILE, { timeout: 5_000 });
+db.exec(`pragma journal_mode = wal; pragma synchronous = off;
+  create table if not exists balances (name text primary key, amount integer);
+  create table if not exists paxosd (id integer primary key, token text)`);
+
+function handle(value: string): string {
+  const [command, name = ''] = value.split(' ');
+  const amount = command === 'random' ? randomInt(2 ** 40) : 1;
+  const sql =
+    'insert into balances values (?1, ?2) on conflict do update set amount = amount + ?2 returning amount';
+  const [row] = db.prepare(sql).all(name, amount);
+  return command === 'add' ? String(row?.['amount']) : 'ok';
+}
+
+/** Copies pages, so a damaged one reaches the snapshot. A new connection has none of them in its cache. */
+async function copy(from: string, to: string): Promise<void> {
+  using source = new DatabaseSync(from);
+  await backup(source, to);
+}
+
+await runApp(handle, {
+  state: { save: (path) => copy(FILE, path), load: (path) => copy(path, FILE) },
+  database: {
+    token: () => String(db.prepare('select token from paxosd').get()?.['token'] ?? ''),
+    store: (token) => {
+      if (!db.isTransaction) db.exec('begin immediate');
+      db.prepare('replace into paxosd values (1, ?)').run(token);
+    },
+    commit: () => db.exec('commit'),
+  },
+});

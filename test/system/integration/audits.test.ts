@@ -1,0 +1,258 @@
+import { closeSync, openSync, readdirSync, rmSync, writeSync } from 'node:fs';
+import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
+import { expect } from 'chai';
+import type { DemandedAudit } from '../../../src/server/monitoring/audit/demand.js';
+import type { ClusterView } from '../../../src/server/monitoring/cluster-view.js';
+import type { Problem } from '../../../src/server/monitoring/problem.js';
+import { snapshotsPath } from '../../../src/snapshots/files.js';
+import { TEST_TIMEOUT_MS, useClusters } from '../../support/cluster-hooks.js';
+import { STABLE_PRIMARY_FLAGS, type Cluster, type TestNode } from '../../support/cluster.js';
+import { firstGroup } from '../../support/patterns.js';
+import { eventually, PROJECT } from '../../support/process.js';
+import { scrape } from '../monitoring/promtool.js';
+
+const APP = `'${process.execPath}' '${PROJECT}dist/test/support/sqlite-app.js'`;
+
+const PAGE_BYTES = 4096;
+
+type Balances = Record<string, number>;
+
+const databaseOf = (node: TestNode): string => `${node.directory}.db`;
+
+function balancesIn(path: string): Balances {
+  using database = new DatabaseSync(path, { timeout: 5_000 });
+  expect(database.prepare('pragma integrity_check').get()).to.deep.include({ integrity_check: 'ok' });
+  const rows = database.prepare('select name, amount from balances').all();
+  return Object.fromEntries(rows.map(({ name, amount }) => [String(name), Number(amount)]));
+}
+
+function execute(node: TestNode, sql: string): void {
+  using database = new DatabaseSync(databaseOf(node), { timeout: 5_000 });
+  database.exec(sql);
+}
+
+const edit = (node: TestNode): void => execute(node, "update balances set amount = 900 where name = 'ann'");
+
+async function viewAt(node: TestNode): Promise<ClusterView> {
+  return (await node.get('/cluster')).body as unknown as ClusterView;
+}
+
+async function problemAt(node: TestNode, test: (problem: Problem) => boolean): Promise<Problem> {
+  let troubles: readonly Problem[] = [];
+  const poll = async (): Promise<Problem | undefined> => {
+    troubles = (await viewAt(node)).troubles;
+    return troubles.find(test);
+  };
+  return eventually('a problem', poll, { poll_ms: 200, seen: () => troubles });
+}
+
+async function audit(all: Cluster): Promise<{ code: number | null } & DemandedAudit> {
+  const { code, stdout, stderr } = await all.command('audit', '--json', '--ask', all.running[0]!.name);
+  expect(stdout, stderr).to.not.equal('');
+  return { code, ...(JSON.parse(stdout) as DemandedAudit) };
+}
+
+async function statusText(node: TestNode, all: Cluster): Promise<string> {
+  const { stdout } = await all.command('status', `${node.address}:${node.http_port}`);
+  return stdout.replaceAll(/\s+/g, ' ');
+}
+
+/** Waits for the repairs. The audit then makes every application commit. */
+async function expectDatabases(all: Cluster, expected: Balances): Promise<void> {
+  await all.settled();
+  for (const node of all.running) {
+    await node.until('a state without doubt', ({ ready, audit }) => ready && audit?.doubt === null);
+  }
+  expect(await audit(all)).to.include({ code: 0, result: 'equal' });
+  for (const node of all.running) expect(balancesIn(databaseOf(node)), node.name).to.deep.equal(expected);
+}
+
+describe('integration: audits', function () {
+  this.timeout(TEST_TIMEOUT_MS);
+  const cluster = useClusters();
+
+  /** Returns a cluster whose processes have passed an audit, with the balances `ann: 1` and `bob: 1`. */
+  async function audited(flags = STABLE_PRIMARY_FLAGS): Promise<Cluster> {
+    const all = await cluster({ nodes: 3, starting: [], flags: ['--app-on', 'all', ...flags] });
+    for (const node of all.nodes) {
+      node.own_flags = ['--app', `${APP} '${databaseOf(node)}'`, '--app-version', 'v1'];
+    }
+    await all.start();
+    const client = all.client();
+    await client.request('add ann');
+    await client.request('add bob');
+    expect(await audit(all)).to.include({ code: 0, result: 'equal' });
+    return all;
+  }
+
+  it('shows that the states of a correct application are equal, and names a node that is missing', async () => {
+    const all = await audited();
+    const { leader, follower } = await all.roles();
+    const { entry } = (await leader.until('a result', ({ audit }) => Boolean(audit?.equal))).audit!.equal!;
+    expect(await statusText(follower, all)).to.match(
+      /^Healthy .* States: Equal on all 3 nodes at entry \d+, /,
+    );
+    const metrics = await scrape(leader);
+    expect(metrics).to.include(`\npaxosd_audit_equal_entry ${entry}\n`);
+    const seconds = Number(firstGroup(/^paxosd_audit_equal_timestamp_seconds (\d+)/m, metrics ?? ''));
+    expect(seconds).to.be.closeTo(Date.now() / 1000, 60);
+
+    await follower.kill();
+    await problemAt(leader, ({ code }) => code === 'member-absent');
+    await all.client().request('add ann');
+    const { code, stdout } = await all.command('audit', '--ask', leader.name);
+    const id = all.nodes.indexOf(follower) + 1;
+    expect(code, stdout).to.equal(3);
+    expect(stdout).to.include(`Not compared on node ${id}`);
+    expect((await viewAt(leader)).audit?.text).to.include(`Not compared on node ${id}`);
+    await follower.start();
+    await expectDatabases(all, { ann: 2, bob: 1 });
+    for (const node of all.nodes) expect((await node.status())?.audit?.set_aside).to.deep.equal([]);
+  });
+
+  it('repairs an edited follower, and then a zeroed page, without a problem', async () => {
+    const all = await audited();
+    const { leader, followers } = await all.roles();
+    const [edited, damaged] = followers as [TestNode, TestNode];
+    const resultAt = ({ members }: DemandedAudit, node: TestNode): string | undefined =>
+      members.find(({ address }) => address === node.name)?.result;
+    edit(edited);
+    const first = await audit(all);
+    expect([first.code, resultAt(first, edited), resultAt(first, leader)]).to.eql([1, 'different', 'equal']);
+    const status = await edited.until('a repair', ({ audit }) => audit?.repairs === 1);
+    expect(balancesIn(status.audit!.set_aside[0]!.path)).to.include({ ann: 900 });
+    await expectDatabases(all, { ann: 1, bob: 1 });
+
+    execute(damaged, 'pragma wal_checkpoint(truncate)');
+    const file = openSync(databaseOf(damaged), 'r+');
+    writeSync(file, Buffer.alloc(PAGE_BYTES), 0, PAGE_BYTES, PAGE_BYTES);
+    closeSync(file);
+    const second = await audit(all);
+    expect([second.code, resultAt(second, damaged)]).to.eql([1, 'damaged']);
+    await damaged.until('a repair', ({ audit }) => audit?.repairs === 1);
+    await expectDatabases(all, { ann: 1, bob: 1 });
+    const { troubles, audit: view } = await viewAt(leader);
+    expect(troubles.filter(({ code }) => code === 'app-diverged' || code === 'state-set-aside')).to.eql([]);
+    expect(view?.notes).to.have.length(2);
+  });
+
+  it('repairs an edited leader, and reports its state until the file is deleted', async () => {
+    const all = await audited();
+    const { leader, follower } = await all.roles();
+    edit(leader);
+    await all.client().request('touch ann');
+    expect(await audit(all)).to.include({ code: 1, result: 'different' });
+    await expectDatabases(all, { ann: 2, bob: 1 });
+    const { advice } = await problemAt(follower, ({ code }) => code === 'state-set-aside');
+    const path = firstGroup(/ is in (\S+) /, advice);
+    expect(balancesIn(path)).to.include({ ann: 901 });
+    rmSync(path);
+    const isOver = async (): Promise<true | undefined> =>
+      (await viewAt(follower)).troubles.every(({ code }) => code !== 'state-set-aside') || undefined;
+    await eventually('the acknowledgement', isOver, { poll_ms: 200 });
+  });
+
+  it('repairs an edited leader whose response has revealed the edit', async () => {
+    const all = await audited();
+    const { leader, follower } = await all.roles();
+    edit(leader);
+    expect((await all.client().request('add ann')).value).to.equal('901');
+    const { advice } = await problemAt(follower, ({ code }) => code === 'state-set-aside');
+    await leader.until('a rewrite', ({ ready, audit }) => ready && audit?.doubt === null);
+    await expectDatabases(all, { ann: 2, bob: 1 });
+    expect(balancesIn(firstGroup(/ is in (\S+) /, advice))).to.include({ ann: 901 });
+  });
+
+  it('repairs an idle leader that was edited after its last audit, while a follower is down', async () => {
+    const all = await audited();
+    const { leader, follower } = await all.roles();
+    await follower.kill();
+    edit(leader);
+    expect(await audit(all)).to.include({ code: 1, result: 'different' });
+    await leader.until('a repair', ({ audit }) => audit?.repairs === 1);
+    await follower.start();
+    await expectDatabases(all, { ann: 1, bob: 1 });
+  });
+
+  it('repairs an edited leader whose followers have executed nothing since their restart', async () => {
+    const all = await audited();
+    const { leader, followers } = await all.roles();
+    for (const node of followers) {
+      await node.process.end('SIGTERM');
+      await node.start();
+      await node.until('readiness', ({ ready }) => ready);
+    }
+    edit(leader);
+    expect((await all.client().request('add ann')).value).to.equal('901');
+    await problemAt(followers[0]!, ({ code }) => code === 'state-set-aside');
+    await leader.until('a rewrite', ({ ready, audit }) => ready && audit?.doubt === null);
+    await expectDatabases(all, { ann: 2, bob: 1 });
+  });
+
+  it('replaces the final snapshot of an edited leader on the nodes that have fetched it', async () => {
+    const all = await audited();
+    const { leader, followers } = await all.roles();
+    await all.client().request('touch ann');
+    await eventually('a commit', () => balancesIn(databaseOf(leader))['ann'] === 2 || undefined);
+    edit(leader);
+    for (const node of [...followers, leader]) await node.process.end('SIGTERM');
+    await Promise.all(followers.map((node) => node.start()));
+    for (const node of followers) await node.until('an audit', ({ audit }) => Boolean(audit?.equal));
+    for (const node of followers) {
+      const snapshots = snapshotsPath(node.directory);
+      await eventually('a correct snapshot', () => {
+        const newest = readdirSync(snapshots)
+          .filter((name) => name.endsWith('.app'))
+          .sort()
+          .at(-1)!;
+        return balancesIn(join(snapshots, newest))['ann'] === 2 || undefined;
+      });
+    }
+    await leader.start();
+    await leader.until('an audit', ({ audit }) => Boolean(audit?.set_aside.length));
+    await all.client().request('touch bob');
+    await eventually('equal states', async () => (await audit(all)).result === 'equal' || undefined);
+    for (const node of all.nodes) expect(balancesIn(databaseOf(node))).to.deep.equal({ ann: 2, bob: 2 });
+  });
+
+  it('reports a stored random number, and fails over only after "paxosd rewrite"', async () => {
+    const all = await audited([]);
+    const { leader } = await all.roles();
+    const client = all.client();
+    await client.request('random cy');
+    expect(await audit(all)).to.include({ code: 1, result: 'different' });
+    const problem = await problemAt(leader, ({ advice }) => advice.includes('conform app'));
+    expect(problem.code).to.equal('app-diverged');
+    expect(problem.text).to.include('(table balances)');
+    for (const node of all.nodes.filter((one) => one !== leader)) {
+      await node.until('an adoption', ({ audit }) => audit?.doubt?.stage === 'adopted');
+    }
+    await client.request('random cy');
+    await all.settled();
+
+    await leader.kill();
+    const { command = '', advice } = await problemAt(
+      all.running[0]!,
+      (one) => one.command?.includes('rewrite') === true,
+    );
+    expect(advice).to.include('Start the node that led last').and.include('can change results');
+    const rewrite = await all.command(...command.split(' ').slice(1));
+    expect(rewrite.code, rewrite.stderr).to.equal(0);
+    const { leader: heir } = await all.roles();
+    expect((await client.request('add ann')).value).to.equal('2');
+
+    // Each node has executed the second random request again. An adoption ends with an audit after a write.
+    await leader.start();
+    let bob = 1;
+    await eventually('the end of all doubts', async () => {
+      for (const node of all.nodes) await node.until('readiness', ({ ready }) => ready);
+      await client.request('touch bob');
+      bob++;
+      const { result } = await audit(all);
+      const statuses = await Promise.all(all.nodes.map((node) => node.status()));
+      return (result === 'equal' && statuses.every((status) => status?.audit?.doubt === null)) || undefined;
+    });
+    await expectDatabases(all, { ...balancesIn(databaseOf(heir)), ann: 2, bob });
+  });
+});

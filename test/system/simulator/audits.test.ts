@@ -1,0 +1,97 @@
+import { expect } from 'chai';
+import { withMutantAsync } from '../../../tools/mutants/switches.js';
+import { itSlow } from '../../support/depth.js';
+import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
+import { auditPlan, generateAuditPlan } from './generate-audits.js';
+import type { Counters } from './report/counters.js';
+import { simulate } from './simulation.js';
+import type { Plan, StateEdit } from './world/plan.js';
+
+const SEEDS = 300;
+
+const EDIT_MS = 15_000;
+
+function edited(nodes: number, edit: Omit<StateEdit, 'at_ms'>): Plan {
+  return auditPlan(1, nodes, { edits: [{ ...edit, at_ms: EDIT_MS }] });
+}
+
+/** A follower is down while another has an edited row, and the log is compacted meanwhile. */
+function laggingMember(): Plan {
+  const down = {
+    kind: 'crash',
+    node: 2,
+    effects: 0,
+    power: false,
+    down_ms: 20_000,
+    at_ms: EDIT_MS - 500,
+  } as const;
+  const lead = { kind: 'hand-over', node: 'leader', to: 0, at_ms: 1_000 } as const;
+  const plan = auditPlan(1, 3, { edits: [{ nodes: 1, kind: 'edited', at_ms: EDIT_MS }] }, [lead, down]);
+  return { ...plan, duration_ms: 40_000, snapshots: { log_bytes: 5_000, state_bytes: 100, failures: 0 } };
+}
+
+const PLANS = {
+  'an edit on a follower': edited(3, { nodes: 1, kind: 'edited' }),
+  'an edit on the leader': edited(3, { nodes: 'leader', kind: 'edited' }),
+  "an edit that the leader's responses show": edited(3, { nodes: 'leader', kind: 'revealed' }),
+  'an edit on a leader that is killed as it finds it': edited(3, {
+    nodes: 'leader',
+    kind: 'edited',
+    kill_after_ms: 0.1,
+  }),
+  'an edit on the leader of two': edited(2, { nodes: 'leader', kind: 'edited' }),
+  'the same edit on two of five': edited(5, { nodes: 2, kind: 'edited' }),
+  'damage on the leader': edited(3, { nodes: 'leader', kind: 'damaged' }),
+  'an edit beside a lagging member': laggingMember(),
+  'files that are saved in a random order': auditPlan(1, 3, { edits: [], has_unordered_files: true }),
+};
+
+describe('simulated audits', function () {
+  this.timeout(1_200_000);
+
+  async function expectSuccess(plan: Plan): Promise<Counters> {
+    const { failure, counters } = await simulate(plan);
+    expect(failure?.message, `seed ${plan.seed}`).to.equal(undefined);
+    return counters;
+  }
+
+  for (const [title, plan] of Object.entries(PLANS)) {
+    it(`end with equal states after ${title}, and copy no state`, async () => {
+      expect((await expectSuccess(plan)).get('note: state-adopted')).to.equal(0);
+    });
+  }
+
+  it("report a nondeterministic state, and give the followers the leader's", async () => {
+    const counters = await expectSuccess(auditPlan(1, 3, { edits: [], random_one_of: 1 }));
+    expect(counters.get('note: state-adopted')).to.be.at.least(2);
+  });
+
+  it('wait for the operator if the only state that clients saw is lost', async () => {
+    const actions = [
+      { kind: 'hand-over', node: 'leader', to: 0, at_ms: 500 },
+      { kind: 'lose', node: 0, at_ms: 20_000 },
+    ] as const;
+    const counters = await expectSuccess(auditPlan(2, 3, { edits: [], random_one_of: 1 }, actions));
+    expect(counters.get('operator accepted a lost state')).to.equal(1);
+  });
+
+  itSlow(`keep their properties over ${SEEDS} seeds`, async () => {
+    for (let seed = 1; seed <= SEEDS; seed++) await expectSuccess(generateAuditPlan(seed));
+  });
+
+  for (const [mutant, plan, violation] of [
+    ['idle_audits_only', 'an edit on a follower', 'liveness'],
+    ['unequal_bytes_differ', 'files that are saved in a random order', '23 false alarm'],
+    ['leader_is_always_right', 'an edit on the leader', '23 containment'],
+    ['challenge_is_ignored', 'an edit on the leader of two', '23 containment'],
+    ['repair_destroys_state', 'an edit on the leader', '23 repair'],
+    ['doubted_state_serves', 'an edit on the leader', '23 containment'],
+    ['different_draft_is_retained', 'an edit beside a lagging member', '23 containment'],
+  ] as const) {
+    itWithMutants(`reveal the mutant ${mutant} through ${plan}`, async () => {
+      expect((await withMutantAsync(mutant, () => simulate(PLANS[plan]))).failure?.kind).to.equal(violation);
+    });
+  }
+});
+
+await loadMutantTests(import.meta.url);

@@ -1,0 +1,209 @@
+import { crc32 } from 'node:zlib';
+import type { FileInspector } from '../../../../src/app/audit/parts.js';
+import { applicationMetadataPath } from '../../../../src/journal/segment.js';
+import { snapshotsPath } from '../../../../src/snapshots/files.js';
+import type { Node } from '../node/node.js';
+import type { Machine } from '../node/process.js';
+import { TokenDatabase } from '../node/token-database.js';
+import { mustHold } from '../report/failure.js';
+import { DIRECTORY } from '../world/disk.js';
+import type { StateEdit } from '../world/plan.js';
+import type { World } from '../world/world.js';
+
+/** Ends each write response of an application whose edited row shows in its responses. Clients receive it without. */
+export const WRONG_RESPONSE = ' (wrong)';
+
+/** An edit causes a rebuild on its node, on each follower of a wrong leader, and again after a kill. */
+const MAX_FINDINGS_PER_EDIT = 6;
+
+const FINGERPRINT_MS = 30;
+
+/** The parts of a saved file that a fingerprint covers: the program's state, and the table that no response shows. */
+function tablesOf(text: string): { readonly state: string; readonly hidden: string } {
+  if (!text.startsWith('{')) return { state: text.trim(), hidden: '' };
+  const { state, hidden = '' } = JSON.parse(text) as { state: string; hidden?: string };
+  return { state, hidden };
+}
+
+function hashOf(text: string): string {
+  return crc32(text).toString(16);
+}
+
+/**
+ * Edits the applications' databases as the plan says, and checks the properties of docs/design/audits.md. The hidden
+ * table of a correct application is empty. An edit stores its own name there, so its copies can be recognized.
+ *
+ * - Detection: every edit is repaired or, with nondeterminism, reported. Nothing is reported without a cause.
+ * - Containment: no node loads an edit that was made elsewhere, verifies one, or serves once it has found its own.
+ * - Repair: a state that has served writes is durably set aside before it is replaced, and repairs end.
+ */
+export class StateChecker {
+  nodes: readonly Node[] = [];
+  /** Whether the recovery from a crash has replaced an edited state that had served writes. */
+  has_lost_served_edit = false;
+  /** Whether any application has saved a state that does not follow from the log. */
+  #has_cause = false;
+  #findings = 0;
+  /** The edits that each node's database has received. */
+  readonly #edits = new Map<number, Set<string>>();
+  /** The nodes that have found their state wrong and have not replaced it, with the incarnation that has. */
+  readonly #condemned = new Map<number, Node['incarnation']>();
+  /** The nodes that have served a write from their present edit. */
+  readonly #served = new Set<number>();
+  /** Kills the edited node at some step of its repair. */
+  #kill: (() => void) | undefined;
+
+  constructor(private readonly world: World) {}
+
+  start(): void {
+    const { plan, schedule } = this.world;
+    for (const edit of plan.audits?.edits ?? []) schedule.after(edit.at_ms, () => this.#edit(edit));
+  }
+
+  #edit({ nodes, kind, at_ms, kill_after_ms }: StateEdit): void {
+    const { schedule, counters, trace, random } = this.world;
+    const leader = this.nodes.find(({ state }) => state?.proposer.term !== undefined);
+    const followers = this.nodes.filter((node) => node !== leader && node.incarnation !== undefined);
+    const targets = nodes === 'leader' ? (leader ?? []) : followers.slice(0, nodes);
+    const name = `${kind} ${at_ms}`;
+    for (const node of [targets].flat()) {
+      databaseOf(node)?.edit(name);
+      this.#edits.set(node.index, (this.#edits.get(node.index) ?? new Set<string>()).add(name));
+      counters.add(`fault: state ${kind} on ${node === leader ? 'the leader' : 'a follower'}`);
+      trace.note('edit', node.index, name);
+      if (kill_after_ms === undefined) continue;
+      this.#kill = () => void schedule.after(kill_after_ms, () => node.crashFor(random.chance(0.5), 300));
+    }
+  }
+
+  inspectorOf(machine: Machine, after: (ms: number, done: () => void) => unknown): FileInspector {
+    const read = async (path: string): Promise<ReturnType<typeof tablesOf>> => {
+      const text = await machine.readFile(path);
+      await new Promise<void>((resolve) => void after(this.world.random.between(1, FINGERPRINT_MS), resolve));
+      return tablesOf(text);
+    };
+    return {
+      damageOf: async (path) =>
+        (await read(path)).hidden.startsWith('damaged') ? 'a zeroed page' : undefined,
+      fingerprintOf: async (path) => {
+        const { state, hidden } = await read(path);
+        if (hidden.startsWith('damaged')) return { kind: 'damaged', reason: 'a zeroed page' };
+        const parts = [
+          { name: 'the schema', hash: '0' },
+          { name: 'table hidden', hash: hashOf(hidden) },
+          { name: 'table state', hash: hashOf(state) },
+        ];
+        const hash = hashOf(`${state}/${hidden}`);
+        if (this.world.plan.audits?.has_unordered_files !== true) {
+          return { kind: 'sqlite', hash, parts, cpu_ms: 1 };
+        }
+        return { kind: 'bytes', hash: `${hash}${this.world.random.below(2)}`, parts: [], cpu_ms: 1 };
+      },
+    };
+  }
+
+  /** Call when an application saves a state. `counts`: the other checks require it to follow from the log. */
+  onSave(counts: boolean, hidden: string): void {
+    this.#has_cause ||= !counts || hidden !== '';
+  }
+
+  onLog(node: number, code: string): void {
+    if (code === 'state-differs' || code === 'app-diverged') {
+      this.#kill?.();
+      this.#kill = undefined;
+    }
+    if (code !== 'state-differs') return;
+    const { audits, versions } = this.world.plan;
+    const has_cause = this.#has_cause || versions?.tokens?.corruption !== undefined;
+    mustHold(has_cause, '23 false alarm', () => `node ${node} reports a difference between correct states`);
+    if (this.#editOf(node) !== undefined) this.#condemned.set(node, this.nodes[node]!.incarnation);
+    const limit = MAX_FINDINGS_PER_EDIT * (audits?.edits.length ?? Infinity);
+    const is_bounded = audits?.random_one_of !== undefined || ++this.#findings <= limit;
+    mustHold(is_bounded, '23 repair', () => `node ${node} is repaired again and again`);
+  }
+
+  #editOf(node: number): string | undefined {
+    const hidden = databaseOf(this.nodes[node])?.hidden ?? '';
+    return hidden === '' || this.world.plan.audits?.random_one_of !== undefined ? undefined : hidden;
+  }
+
+  /** Call when a node sends a client the application's response. */
+  onResponse(node: number, is_write: boolean): void {
+    mustHold(
+      !this.#condemned.has(node),
+      '23 containment',
+      () => `node ${node} serves a state that it has found wrong`,
+    );
+    if (is_write && this.#editOf(node) !== undefined) this.#served.add(node);
+  }
+
+  /** Call before a node's database is replaced by a snapshot with this hidden table. */
+  onLoad(node: number, hidden: string): void {
+    const replaced = this.#editOf(node);
+    if (this.#served.has(node) && replaced !== undefined && !this.#hasSetAside(node, replaced)) {
+      this.has_lost_served_edit = true;
+      mustHold(
+        !this.#isRepairing(node),
+        '23 repair',
+        () => `node ${node} destroys the only copy of "${replaced}"`,
+      );
+    }
+    this.#condemned.delete(node);
+    this.#served.delete(node);
+    if (hidden === '' || this.world.plan.audits?.random_one_of !== undefined) return;
+    const is_own = this.#edits.get(node)?.has(hidden) === true;
+    mustHold(is_own, '23 containment', () => `node ${node} loads "${hidden}" from another node`);
+  }
+
+  /** A crash before the finding is durable leads to an ordinary recovery, which may replace any database. */
+  #isRepairing(node: number): boolean {
+    if (!this.#condemned.has(node)) return false;
+    const { disk, incarnation } = this.nodes[node]!;
+    const metadata = String(disk.durableFile(applicationMetadataPath(DIRECTORY))?.bytes);
+    return this.#condemned.get(node) === incarnation || /"finding"|"conceded_at"/.test(metadata);
+  }
+
+  #hasSetAside(node: number, edit: string): boolean {
+    const { disk } = this.nodes[node]!;
+    const directory = snapshotsPath(DIRECTORY);
+    return (disk.list(directory) ?? [])
+      .filter((name) => name.startsWith('leader-'))
+      .some((name) => disk.durableFile(`${directory}/${name}`)?.bytes.includes(edit));
+  }
+
+  /** Call when a node has stored a snapshot as verified. */
+  onVerified(node: number, entry: number): void {
+    const snapshots = this.nodes[node]!.disk.durableSnapshots.filter((one) => one.entry === entry);
+    const isClean = ({ files }: (typeof snapshots)[number]): boolean =>
+      tablesOf(String(files[0]?.bytes)).hidden === '';
+    const is_exempt =
+      this.world.plan.audits === undefined || this.world.plan.audits.random_one_of !== undefined;
+    mustHold(
+      is_exempt || snapshots.some(isClean),
+      '23 containment',
+      () => `node ${node} verifies an edited state`,
+    );
+  }
+
+  /** What a healed cluster has yet to repair or to report; undefined if nothing. */
+  lacks(nodes: readonly Node[]): string | undefined {
+    const { audits } = this.world.plan;
+    if (audits === undefined) return undefined;
+    const statusOf = (node: Node) => node.incarnation?.versioned?.components.audits?.status;
+    if (audits.random_one_of === undefined) {
+      const wrong = nodes.find(
+        (node) => this.#editOf(node.index) !== undefined || statusOf(node)?.doubt !== null,
+      );
+      return wrong && `node ${wrong.index} is not repaired: ${JSON.stringify(statusOf(wrong))}`;
+    }
+    const are_equal = new Set(nodes.map((node) => databaseOf(node)?.hidden)).size === 1;
+    const is_reported = nodes.some(
+      (node) => statusOf(node)?.doubt !== null || statusOf(node)?.set_aside.length,
+    );
+    return are_equal || is_reported ? undefined : 'the states differ, and no node reports it';
+  }
+}
+
+function databaseOf(node: Node | undefined): TokenDatabase | undefined {
+  return node?.database instanceof TokenDatabase ? node.database : undefined;
+}

@@ -1,0 +1,57 @@
+import { steadyPlan, withTokens } from './generate-tokens.js';
+import type { AuditsPlan, Plan, StateEdit, TimedAction } from './world/plan.js';
+import { Random } from './world/random.js';
+
+/** By this time every node has passed its first audits, so it is proven. */
+const FIRST_EDIT_MS = 14_000;
+
+/** An edit is repaired within this time, also after a kill, so that a majority of the states is always right. */
+const EDIT_INTERVAL_MS = 45_000;
+
+/** A cluster with a database on every node, under a light load that lasts beyond the last edit. */
+export function auditPlan(
+  seed: number,
+  nodes: number,
+  audits: AuditsPlan,
+  actions: readonly TimedAction[] = [],
+): Plan {
+  const times = [...audits.edits, ...actions].map(({ at_ms }) => at_ms);
+  const duration_ms = Math.max(FIRST_EDIT_MS, ...times) + 12_000;
+  const plan = steadyPlan(seed, actions, seed % 3 === 0);
+  const clients = { ...plan.clients, think_ms: 400 };
+  return withTokens({ ...plan, nodes, duration_ms, clients, audits }, {});
+}
+
+/**
+ * Generates a plan in which databases are edited or damaged, on leaders and followers, often with a kill during the
+ * repair. Some applications are nondeterministic in their state only, and some are correct but save in a random order.
+ */
+export function generateAuditPlan(seed: number): Plan {
+  const random = new Random(seed, 'audits');
+  const nodes = random.pick([2, 3, 3, 3, 5]);
+  const style = random.pick(['edits', 'edits', 'edits', 'edits', 'random', 'unordered'] as const);
+  const edits = Array.from({ length: style === 'edits' ? random.integer(1, 3) : 0 }, (_, i) =>
+    generateEdit(random, nodes, FIRST_EDIT_MS + i * EDIT_INTERVAL_MS + random.between(0, 10_000)),
+  );
+  const audits: AuditsPlan = {
+    edits,
+    ...(style === 'random' && { random_one_of: random.pick([1, 20]) }),
+    ...(style === 'unordered' && { has_unordered_files: true }),
+  };
+  const crashes = Array.from({ length: style === 'edits' ? 0 : random.below(4) }, (): TimedAction => {
+    const node = random.pick(['leader', random.below(nodes)] as const);
+    const times = { down_ms: random.spread(10, 5_000), at_ms: random.between(3_000, 40_000) };
+    return { kind: 'crash', node, effects: 0, power: random.chance(0.5), ...times };
+  });
+  const snapshots = { log_bytes: random.pick([1e9, 20_000, 5_000]), state_bytes: 100, failures: 0 };
+  return { ...auditPlan(seed, nodes, audits, crashes), snapshots };
+}
+
+function generateEdit(random: Random, nodes: number, at_ms: number): StateEdit {
+  return {
+    nodes: random.pick(['leader', 1, nodes === 5 ? 2 : 1] as const),
+    kind: random.pick(['edited', 'edited', 'revealed', 'damaged'] as const),
+    at_ms: Math.round(at_ms),
+    ...(random.chance(0.5) && { kill_after_ms: random.spread(0.1, 1_500) }),
+  };
+}

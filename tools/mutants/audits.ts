@@ -1,0 +1,40 @@
+import type { Row } from './row.js';
+
+/** Violations of spec.md, "Audits". They are part of `PROTOCOL_MUTANTS`. */
+export const AUDIT_MUTANTS = {
+  idle_audits_only: [
+    'Writes cause no audit.',
+    ['app/audit/schedule', 'if (since_write_ms === undefined', '$& || $on'],
+  ],
+  unequal_bytes_differ: [
+    'Files with unequal bytes count as different states.',
+    ['app/audit/fingerprint-text', 'return EXACT_KINDS.includes(kind)', '$& || $on'],
+  ],
+  leader_is_always_right: [
+    "The leader's state is verified whatever its followers have.",
+    ['app/audit/verdict', 'return is_outvoted', '$& && !$on'],
+    ['app/audit/verdict', 'is_verified: support >= 2 && is_ahead', '$& || $on'],
+  ],
+  challenge_is_ignored: [
+    'A leader offers its state to followers that have reproduced another.',
+    ['app/audit/repair-step', 'const challenge = leader.can_rebuild', '$& && !$on'],
+    ['app/audit/repair-step', 'if (doubt === undefined || doubt.end <= checked_to', '$& || $on'],
+  ],
+  repair_destroys_state: [
+    'A state is replaced without being set aside.',
+    ['app/audit/repair', 'const kind = has_led', '$& && !$on'],
+  ],
+  doubted_state_serves: [
+    'An application in doubt serves clients, and is not rebuilt.',
+    [
+      'app/audit/repair',
+      'this.#setFinding(finding); this.#preserve = () => this.#setAside(draft, finding);',
+      'if ($on) return; $&',
+    ],
+  ],
+  different_draft_is_retained: [
+    'A draft that differs becomes a verified snapshot.',
+    ['app/audit/participant', "if (comparison === 'different'", '$& && !$on'],
+    ['app/audit/audits', "const is_verified = comparison === 'equal' && verdict.is_verified", '$& || $on'],
+  ],
+} satisfies Record<string, Row>;
