@@ -100,6 +100,8 @@ export class Snapshots {
   #is_rechecking = false;
   #repairs = 0;
   #collecting: Promise<void> | undefined;
+  /** Whether other work has prevented or interrupted the last `collect`. */
+  #has_uncollected = false;
   readonly objects: SnapshotObjects;
 
   private constructor(private readonly options: SnapshotsOptions) {
@@ -519,17 +521,28 @@ export class Snapshots {
   async collect(signal?: AbortSignal, incoming?: string): Promise<void> {
     while (this.#collecting !== undefined) await this.#collecting;
     const stored = this.#complete;
-    // Only these snapshots are listed, so nothing else may depend on an object.
     const isSafe = (): boolean =>
-      signal?.aborted !== true &&
-      this.#complete === stored &&
-      (stored.length > 0 || incoming !== undefined) &&
+      signal?.aborted !== true && this.#complete === stored && this.#mayCollect(incoming);
+    if (isSafe()) {
+      this.#collecting = this.objects.collect(this.#with_objects, isSafe, incoming);
+      await this.#collecting;
+      this.#collecting = undefined;
+    }
+    this.#has_uncollected = !isSafe();
+  }
+
+  /** Only the complete snapshots and `incoming` are listed, so nothing else may depend on an object. */
+  #mayCollect(incoming?: string): boolean {
+    return (
+      (this.#complete.length > 0 || incoming !== undefined) &&
       [...this.#incoming].every((name) => name === incoming) &&
-      this.#drafts.size + this.#left.length + this.#refused.size + this.#repairs === 0;
-    if (!isSafe()) return;
-    this.#collecting = this.objects.collect(this.#with_objects, isSafe, incoming);
-    await this.#collecting;
-    this.#collecting = undefined;
+      this.#drafts.size + this.#left.length + this.#refused.size + this.#repairs === 0
+    );
+  }
+
+  /** Whether a collection that had to yield, for example to the draft of an audit, could be completed now. */
+  get is_collection_due(): boolean {
+    return this.#has_uncollected && this.has_objects && this.#mayCollect();
   }
 
   /**

@@ -220,6 +220,19 @@ describe('snapshot objects (spec.md, "Snapshot objects")', () => {
         expect(node.objects).to.deep.equal(namesOf(A, B, C));
       });
     }
+
+    it('are due for removal once the draft that has prevented it is gone', async () => {
+      const node = await withGarbage();
+      const { snapshots } = node;
+      const draft = snapshots.begin(entry(4));
+      await snapshots.prune(entry(0));
+      expect(snapshots.is_collection_due).to.equal(false);
+      await snapshots.discard(draft);
+      expect(snapshots.is_collection_due).to.equal(true);
+      await snapshots.prune(entry(0));
+      expect(node.objects).to.deep.equal(namesOf(B, C));
+      expect(snapshots.is_collection_due).to.equal(false);
+    });
   });
 
   describe('when transferred', () => {

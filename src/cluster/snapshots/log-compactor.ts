@@ -126,7 +126,7 @@ export class LogCompactor {
   get is_due(): boolean {
     const held_from = this.#heldFrom(this.#neededEntries());
     if (this.#has_failed || this.#first_attachment > this.#collected_to) return true;
-    if (this.#unchecked !== undefined) return true;
+    if (this.#unchecked !== undefined || this.#options.snapshots.is_collection_due) return true;
     // Cutovers, closes and standbys add snapshots without a compaction of their own.
     if (this.#options.snapshots.complete.length > Math.max(KEPT_SNAPSHOTS, this.#retained)) return true;
     if (this.#held_at === undefined) return false;
