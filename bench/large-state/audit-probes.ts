@@ -107,28 +107,34 @@ export class AuditWatch implements Disposable {
   }
 }
 
-/** Changes a row that no response reveals, and resolves to the time until the node has repaired it. */
-export async function repair_ms({ options }: LedgerCluster, { node, home }: Machine): Promise<number> {
+/** The times from the change of a row. Between the two, the node replays the log since its last snapshot. */
+export interface RepairTimes {
+  readonly detected_ms: number;
+  readonly repaired_ms: number;
+}
+
+/** Changes a row that no response reveals, and waits until the node has repaired it. */
+export async function timeRepair({ options }: LedgerCluster, { node, home }: Machine): Promise<RepairTimes> {
   const execute = (sql: string): unknown => {
     using database = new DatabaseSync(join(home, 'ledger.db'), { timeout: options.timeout_ms });
     return database.prepare(sql).get();
   };
-  const repairs = (): number =>
-    readFileSync(`${node.directory}.log`, 'utf8').split('"code":"state-repaired"').length;
-  const before = repairs();
+  const countOf = (code: string): number =>
+    readFileSync(`${node.directory}.log`, 'utf8').split(`"code":"${code}"`).length;
+  const before = { 'state-differs': countOf('state-differs'), 'state-repaired': countOf('state-repaired') };
   if (execute('update postings set amount = -1 where id = 1 returning id') === undefined) {
     throw new BenchError(`audits: the database of ${node.name} has no row to change`);
   }
   const began_ms = performance.now();
-  await until(
-    `the repair of ${node.name}`,
-    options.timeout_ms,
-    () => repairs() > before || undefined,
-    POLL_MS,
-  );
-  const elapsed_ms = performance.now() - began_ms;
+  const logged_ms = async (code: keyof typeof before): Promise<number> => {
+    const isLogged = (): true | undefined => countOf(code) > before[code] || undefined;
+    await until(`${code} in the log of ${node.name}`, options.timeout_ms, isLogged, POLL_MS);
+    return performance.now() - began_ms;
+  };
+  const detected_ms = await logged_ms('state-differs');
+  const repaired_ms = await logged_ms('state-repaired');
   if (execute('select id from postings where id = 1 and amount >= 0') === undefined) {
     throw new BenchError(`audits: ${node.name} has logged a repair, but its row is still changed`);
   }
-  return elapsed_ms;
+  return { detected_ms, repaired_ms };
 }

@@ -5,9 +5,10 @@ import { SMALL_STATE_BYTES } from '../../src/app/upgrade/local-app.js';
 import { checkoutsOf, type Context, type Measure } from '../context.js';
 import {
   AuditWatch,
-  repair_ms,
+  timeRepair,
   underWrites,
   WRITERS,
+  type RepairTimes,
   type WriteWindow,
 } from '../large-state/audit-probes.js';
 import { applied, fill, routineSnapshot, shortenReplay } from '../large-state/events.js';
@@ -39,7 +40,7 @@ interface Run {
   /** This checkout's are the first. */
   readonly idle_bytes: readonly number[];
   /** On a follower and on the leader; empty except for the smallest size. */
-  readonly repairs_ms: readonly number[];
+  readonly repairs: readonly RepairTimes[];
 }
 
 /** Measures what audits cost, and how soon they repair a changed row. */
@@ -106,8 +107,8 @@ async function measureClusters(
   const other = other_cluster && (await windowOfOther(other_cluster, own.duration_ms));
   const idle_bytes = await Promise.all(clusters.map((one) => idleWrites_bytes(one, scale.footprint.idle_ms)));
   const has_repairs = megabytes === Math.min(...scale.state_mb) && !is_large;
-  const repairs_ms = has_repairs ? await measureRepairs(cluster, watch) : [];
-  return { megabytes, is_large, own, other, cpu_ms, idle_bytes, repairs_ms };
+  const repairs = has_repairs ? await measureRepairs(cluster, watch) : [];
+  return { megabytes, is_large, own, other, cpu_ms, idle_bytes, repairs };
 }
 
 /** A restarted leader knows the size of the state only from its snapshot, and takes no part if that is large. */
@@ -164,15 +165,15 @@ async function idleWrites_bytes({ members }: LedgerCluster, idle_ms: number): Pr
 }
 
 /** A difference doubles the interval, and the next audit without one halves it again. */
-function measureRepairs(cluster: LedgerCluster, watch: AuditWatch): Promise<number[]> {
+function measureRepairs(cluster: LedgerCluster, watch: AuditWatch): Promise<RepairTimes[]> {
   return underWrites(cluster, async () => {
-    const times_ms: number[] = [];
+    const times: RepairTimes[] = [];
     for (const role of [0, 2] as const) {
       await cluster.ready();
       await watch.end();
-      times_ms.push(await repair_ms(cluster, (await cluster.byRole())[role]));
+      times.push(await timeRepair(cluster, (await cluster.byRole())[role]));
     }
-    return times_ms;
+    return times;
   });
 }
 
@@ -197,8 +198,10 @@ function tableOf(runs: readonly Run[], idle_ms: number): Table {
     'CPU time of an audit, first follower, ms': ({ cpu_ms }) => cpu_ms[0],
     'CPU time of an audit, second follower, ms': ({ cpu_ms }) => cpu_ms[1],
     'CPU time of an audit, leader, ms': ({ cpu_ms }) => cpu_ms[2],
-    "repair of a follower's row, s": ({ repairs_ms }) => seconds(repairs_ms[0]),
-    "repair of the leader's row, s": ({ repairs_ms }) => seconds(repairs_ms[1]),
+    "detection of a follower's row, s": ({ repairs }) => seconds(repairs[0]?.detected_ms),
+    "repair of a follower's row, s": ({ repairs }) => seconds(repairs[0]?.repaired_ms),
+    "detection of the leader's row, s": ({ repairs }) => seconds(repairs[1]?.detected_ms),
+    "repair of the leader's row, s": ({ repairs }) => seconds(repairs[1]?.repaired_ms),
     [`bytes written in ${idle_ms / 1000} s without requests`]: ({ idle_bytes }) => idle_bytes[0],
     'those bytes, other checkout': ({ idle_bytes }) => idle_bytes[1],
   };
