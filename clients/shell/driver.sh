@@ -1,6 +1,9 @@
 #!/usr/bin/env bash
 # Test driver for the transcript: exposes the client on stdin and stdout, or runs an application
-# (clients/README.md, "Driver").
+# (clients/README.md, "Driver"). Its settings are the strictest that scripts commonly use.
+set -euo pipefail
+shopt -s failglob
+IFS=$'\n\t'
 source "${BASH_SOURCE%/*}/paxosd.sh"
 
 declare -A inputs=() asked=()
@@ -30,13 +33,14 @@ watch() {
     paxosd_quote "$paxosd_answer"
     printf '%s\n' "{\"call\":$call,\"news\":$REPLY,\"entry\":$paxosd_entry}"
   }
-  paxosd_watch "$2" print_news
-  report $? "$call"
+  local status=0
+  paxosd_watch "$2" print_news || status=$?
+  report "$status" "$call"
 }
 
 # Executes the calls of one client sequentially, in its own process.
 serve() {
-  local line value call id no other watching='' default_ms=$paxosd_timeout_ms
+  local line value call id no other status watching='' default_ms=$paxosd_timeout_ms
   # Close the inherited input pipes of other clients, or they would never see the end of their input.
   for other in "${inputs[@]}"; do
     other=${other%:*}
@@ -44,7 +48,7 @@ serve() {
   done
   while IFS= read -r line; do
     paxosd_parse "$line"
-    call=${_paxosd_message[call]:-}
+    call=${_paxosd_message[call]:-} status=0
     paxosd_unquote "${_paxosd_message[value]:-}" && value=$REPLY
     paxosd_timeout_ms=${_paxosd_message[timeout_ms]:-$default_ms}
     case ${_paxosd_message[do]} in
@@ -67,11 +71,11 @@ serve() {
         no=${value%%:*} value=${value#*:}
         paxosd_ask_again "$id" "$no" "$value"
         ;;
-    esac
-    report $? "$call"
+    esac || status=$?
+    report "$status" "$call"
     asked[$call]=$paxosd_id:$paxosd_no:$value
   done
-  [[ -z $watching ]] || kill "$watching" 2>/dev/null
+  [[ -z $watching ]] || kill "$watching" 2>/dev/null || :
   paxosd_close
 }
 
@@ -123,7 +127,7 @@ drive() {
     to=${inputs[$client]%:*}
     if [[ ${_paxosd_message[do]} == '"close"' ]]; then
       exec {to}>&-
-      wait "${inputs[$client]#*:}"
+      wait "${inputs[$client]#*:}" || :
       printf '%s\n' "{\"call\":$call,\"closed\":true}"
     else
       printf '%s\n' "$line" >&"$to"

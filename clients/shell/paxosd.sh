@@ -8,6 +8,9 @@
 #
 # A request returns 0 or one of the exit codes of kvclient: $PAXOSD_DEFINITE, $PAXOSD_UNKNOWN,
 # $PAXOSD_UNREACHABLE or $PAXOSD_EXECUTED. Requests are synchronous; there is no pipelining.
+#
+# Bash scopes variables dynamically, so a local one would hide the script's variable from its callbacks, and fail
+# if that is read-only. Local variables therefore have the prefix _px_. No code depends on the script's IFS.
 
 readonly PAXOSD_VERSION=2.0.0
 readonly PAXOSD_DEFINITE=3 PAXOSD_UNKNOWN=4 PAXOSD_UNREACHABLE=5 PAXOSD_EXECUTED=6
@@ -20,8 +23,7 @@ paxosd_timeout_ms=10000 paxosd_greeting_ms=2000 paxosd_silence_ms=3000
 # and request number allow a retry.
 paxosd_answer='' paxosd_entry=0 paxosd_code='' paxosd_text='' paxosd_id=0 paxosd_no=0
 
-# A function that is called with the reason after each failed attempt. It must declare its variables `local`
-# or use names that the library does not use.
+# A function that is called with the reason after each failed attempt.
 paxosd_on_trouble=:
 
 _paxosd_folder=${BASH_SOURCE[0]%/*}

@@ -1,8 +1,7 @@
 # shellcheck shell=bash disable=SC2034
 # The application SDK (clients/README.md, "Application").
 
-# The application's functions. Library variables have a prefix, because bash scopes dynamically and a handler
-# could otherwise overwrite them.
+# The application's functions.
 _paxosd_handle='' _paxosd_reader='' _paxosd_save='' _paxosd_load='' _paxosd_digest='' _paxosd_later='' _paxosd_is_handling=0
 
 # The alarms and calls of the current response as JSON, and their count. The count is empty if nothing can be
@@ -40,11 +39,11 @@ paxosd_later() {
 # Makes the leader perform the call named $1 (`--call NAME=…`) with the value $2. The --later function
 # receives the result. After $3, in milliseconds since the Unix epoch, the outcome is unknown.
 paxosd_call() {
-  local name
+  local _px_name
   _paxosd_check_action "${3:-}"
-  paxosd_quote "$1" && name=$REPLY
+  paxosd_quote "$1" && _px_name=$REPLY
   paxosd_quote "$2"
-  _paxosd_object name "$name" value "$REPLY" until_ms "$_paxosd_at_ms"
+  _paxosd_object name "$_px_name" value "$REPLY" until_ms "$_paxosd_at_ms"
   _paxosd_reserve "$REPLY" "$2" || return 1
   _paxosd_calls+=,$REPLY
 }
@@ -66,29 +65,29 @@ _paxosd_reserve() {
 # Whether the value $1 exceeds the size limit (spec.md, "Maximum value size"). The first byte of a character counts
 # for all its bytes, and a character of four bytes is two UTF-16 units.
 _paxosd_is_oversized() {
-  local LC_ALL=C piece rest cost=0
+  local LC_ALL=C _px_piece _px_rest _px_cost=0
   ((6 * ${#1} > _PAXOSD_MAX_ACTION_COST)) || return 1
   _paxosd_cut "$1"
-  for piece in "${_paxosd_pieces[@]}"; do
-    piece=${piece//[$'\x80'-$'\xbf']/}
-    rest=${piece//[$'\xf0'-$'\xff']/}
-    cost=$((cost + 12 * (${#piece} - ${#rest})))
-    piece=${rest//[$'\x01'-$'\x1f'$'\x7f'-$'\xef'\<\>\&]/}
-    cost=$((cost + 6 * (${#rest} - ${#piece})))
-    rest=${piece//[\"\\\/]/}
-    cost=$((cost + 2 * ${#piece} - ${#rest}))
+  for _px_piece in "${_paxosd_pieces[@]}"; do
+    _px_piece=${_px_piece//[$'\x80'-$'\xbf']/}
+    _px_rest=${_px_piece//[$'\xf0'-$'\xff']/}
+    _px_cost=$((_px_cost + 12 * (${#_px_piece} - ${#_px_rest})))
+    _px_piece=${_px_rest//[$'\x01'-$'\x1f'$'\x7f'-$'\xef'\<\>\&]/}
+    _px_cost=$((_px_cost + 6 * (${#_px_rest} - ${#_px_piece})))
+    _px_rest=${_px_piece//[\"\\\/]/}
+    _px_cost=$((_px_cost + 2 * ${#_px_piece} - ${#_px_rest}))
   done
-  ((cost > _PAXOSD_MAX_ACTION_COST))
+  ((_px_cost > _PAXOSD_MAX_ACTION_COST))
 }
 
 # Checks that an alarm or call is allowed, and validates its time.
 _paxosd_check_action() {
-  local why=''
+  local _px_why=''
   _paxosd_at_ms=$1
   if [[ -z $_paxosd_actions ]]; then
-    why='require --later and are allowed only while a value is handled, not in a read or afterwards'
+    _px_why='require --later and are allowed only while a value is handled, not in a read or afterwards'
   elif [[ ! $1 =~ ^-?[0-9]*$ ]]; then
-    why="take a time in milliseconds since 1970, not $1"
+    _px_why="take a time in milliseconds since 1970, not $1"
   elif [[ $1 == -* || $1 =~ ^0+$ ]]; then
     _paxosd_at_ms=1 # in the past; 0 would mean no time
   elif ((${#1} > 15)); then
@@ -96,8 +95,8 @@ _paxosd_check_action() {
   elif [[ -n $1 ]]; then
     _paxosd_at_ms=$((10#$1))
   fi
-  [[ -z $why ]] || {
-    echo "paxosd_later and paxosd_call $why" >&2
+  [[ -z $_px_why ]] || {
+    echo "paxosd_later and paxosd_call $_px_why" >&2
     exit 1
   }
 }

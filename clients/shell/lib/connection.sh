@@ -25,37 +25,44 @@ _paxosd_now() {
 # Starts connecting to HOST:PORT. $_paxosd_is_there is set when the first input arrives from the node.
 _paxosd_connect() {
   _paxosd_disconnect
-  local host=${1%:*} port=${1##*:}
-  host=${host#[} host=${host%]}
+  local _px_host=${1%:*} _px_port=${1##*:}
+  _px_host=${_px_host#[} _px_host=${_px_host%]}
   _paxosd_server=$1 _paxosd_addresses='' _paxosd_is_there=0 _paxosd_line='' paxosd_rest='' paxosd_text=''
   if [[ -n $_paxosd_file ]]; then
     # Reload the client file, which may have been replaced.
     paxosd_use_credentials "$_paxosd_file" || paxosd_text=''
     _paxosd_token=$_paxosd_own_token
-    [[ $host != *:* ]] || host="[$host]"
-    coproc PAXOSD_NODE { read -r && _paxosd_relay_tls "$host:$port"; }
+    [[ $_px_host != *:* ]] || _px_host="[$_px_host]"
+    coproc PAXOSD_NODE { _paxosd_begin_relay && _paxosd_relay_tls "$_px_host:$_px_port"; }
   else
-    coproc PAXOSD_NODE { read -r && _paxosd_relay "$host" "$port"; }
+    coproc PAXOSD_NODE { _paxosd_begin_relay && _paxosd_relay "$_px_host" "$_px_port"; }
   fi 2>/dev/null # bash warns if the previous coprocess is still exiting
   # Otherwise a `wait` in the script would wait for the relay.
   disown "$PAXOSD_NODE_PID"
-  # The relay waits for a first line, so that its descriptors can be duplicated before it might exit and bash
-  # closes them.
   exec {_paxosd_from}<&"${PAXOSD_NODE[0]}" {_paxosd_to}>&"${PAXOSD_NODE[1]}"
   _paxosd_is_open=1
   eval "exec ${PAXOSD_NODE[0]}<&- ${PAXOSD_NODE[1]}>&-"
   echo >&"$_paxosd_to"
 }
 
+# Resets the script's settings, which the relay has inherited. Then waits for a first line, so that its descriptors
+# can be duplicated before it might exit and bash closes them.
+_paxosd_begin_relay() {
+  IFS=$' \t\n'
+  set +e
+  trap - ERR
+  read -r
+}
+
 # Prints the addresses of the host name $1 if it has several. The first may be unroutable, or accept
 # connections without responding.
 _paxosd_look_up() {
-  local address kind all=()
+  local _px_address _px_kind _px_all=()
   [[ ! $1 =~ ^[0-9.]+$|: ]] || return 0
-  while read -r address kind _; do
-    [[ $kind == DGRAM || $kind == RAW ]] || all+=("$address")
+  while read -r _px_address _px_kind _; do
+    [[ $_px_kind == DGRAM || $_px_kind == RAW ]] || _px_all+=("$_px_address")
   done < <(getent ahosts "$1" 2>/dev/null)
-  ((${#all[@]} < 2)) || echo "addresses: ${all[*]}"
+  ((${#_px_all[@]} < 2)) || echo "addresses: ${_px_all[*]}"
 }
 
 _paxosd_relay() {
@@ -74,7 +81,7 @@ _paxosd_relay() {
 
 # The relay for TLS. openssl ignores the end of its input and must be killed.
 _paxosd_relay_tls() {
-  local openssl
+  local _px_openssl
   _paxosd_look_up "${1%:*}"
   trap _paxosd_is_over=1 TERM
   exec 3> >(
@@ -82,13 +89,13 @@ _paxosd_relay_tls() {
       ${_paxosd_certificates:+-CAfile <(printf %s "$_paxosd_certificates")} \
       -servername "$_paxosd_name" -verify_hostname "$_paxosd_name" -connect "$1" 2>&1
   )
-  openssl=$!
+  _px_openssl=$!
   _paxosd_forward
   # If the script has exited, allow a second for its last message to be sent, without holding its descriptors
   # open.
-  ((_paxosd_is_over)) || exec sh -c 'sleep 1; kill "$1"' - "$openssl"
+  ((_paxosd_is_over)) || exec sh -c 'sleep 1; kill "$1"' - "$_px_openssl"
   # shellcheck disable=SC2046 # one argument for each pid
-  kill "$openssl" $(jobs -p) || :
+  kill "$_px_openssl" $(jobs -p) || :
 }
 
 _paxosd_is_over=0
@@ -113,15 +120,15 @@ _paxosd_disconnect() {
 
 # Sets $REPLY to a JSON object of the given names and values. Zero, false and empty values are omitted.
 _paxosd_object() {
-  local fields=''
+  local _px_fields=''
   while (($#)); do
     case $2 in
       '' | 0 | false | '""') ;;
-      *) fields+=",\"$1\":$2" ;;
+      *) _px_fields+=",\"$1\":$2" ;;
     esac
     shift 2
   done
-  REPLY="{${fields#,}}"
+  REPLY="{${_px_fields#,}}"
 }
 
 # The command that restores the script's own SIGPIPE trap.
@@ -141,18 +148,18 @@ _paxosd_send() {
 # Waits at most $1 ms for the next message and stores it in `_paxosd_message`. Returns 1 on timeout, and 2
 # with the reason in $paxosd_text if the connection has failed.
 _paxosd_receive() {
-  local until part seconds status
+  local _px_until _px_part _px_seconds _px_status
   _paxosd_now
-  until=$((REPLY + $1))
+  _px_until=$((REPLY + $1))
   while [[ $paxosd_rest != *[![:space:]]* ]]; do
     _paxosd_now
-    ((REPLY < until)) || return 1
-    printf -v seconds '%d.%03d' $(((until - REPLY) / 1000)) $(((until - REPLY) % 1000))
-    IFS= read -r -t "$seconds" -u "$_paxosd_from" part
-    status=$?
-    _paxosd_line+=$part
-    ((status <= 128)) || return 1
-    if ((status)); then
+    ((REPLY < _px_until)) || return 1
+    printf -v _px_seconds '%d.%03d' $(((_px_until - REPLY) / 1000)) $(((_px_until - REPLY) % 1000))
+    IFS= read -r -t "$_px_seconds" -u "$_paxosd_from" _px_part
+    _px_status=$?
+    _paxosd_line+=$_px_part
+    ((_px_status <= 128)) || return 1
+    if ((_px_status)); then
       paxosd_text=${paxosd_text:-the node closed the connection}
       return 2
     fi
@@ -167,11 +174,12 @@ _paxosd_receive() {
 
 # Consumes a diagnostic line of the relay and converts it to a reason.
 _paxosd_explain() {
+  local _px_others
   case $paxosd_rest in
     'addresses: '*)
       _paxosd_addresses=${paxosd_rest#*: }
-      # shellcheck disable=SC2086 # one argument for each address
-      _paxosd_note_others "${_paxosd_server##*:}" ${_paxosd_addresses#* } ;;
+      IFS=' ' read -r -a _px_others <<<"${_paxosd_addresses#* }"
+      _paxosd_note_others "${_paxosd_server##*:}" "${_px_others[@]}" ;;
     *'verify error:num=9:'* | *'verify error:num=10:'*)
       paxosd_text="the node's certificate is expired or not yet valid; check the system clock" ;;
     *'verify error:'*)

@@ -15,36 +15,36 @@ _paxosd_read_text() {
 # Loads the client file $1, or clears the credentials if $1 is empty. If the file is invalid, fails with the
 # reason in $paxosd_text and keeps the previous credentials.
 paxosd_use_credentials() {
-  local LC_ALL=C file=$1 rights text name=paxosd token=''
-  if [[ -z $file ]]; then
+  local LC_ALL=C _px_file=$1 _px_rights _px_text _px_name=paxosd _px_token=''
+  if [[ -z $_px_file ]]; then
     _paxosd_file='' _paxosd_own_token=''
     return 0
   fi
-  rights=$(ls -lLd -- "$file" 2>/dev/null)
-  text=$([[ ! -f $file ]] || _paxosd_read_text "$file" 2>/dev/null)
-  [[ ! $text =~ (^|$'\n')'name '([A-Za-z0-9_.-]+) ]] || name=${BASH_REMATCH[2]}
-  [[ ! $text =~ (^|$'\n')'token '(pxt1\.[A-Za-z0-9_.-]+) ]] || token=${BASH_REMATCH[2]}
-  if [[ $file =~ px[kt]1\. ]]; then
+  _px_rights=$(ls -lLd -- "$_px_file" 2>/dev/null)
+  _px_text=$([[ ! -f $_px_file ]] || _paxosd_read_text "$_px_file" 2>/dev/null)
+  [[ ! $_px_text =~ (^|$'\n')'name '([A-Za-z0-9_.-]+) ]] || _px_name=${BASH_REMATCH[2]}
+  [[ ! $_px_text =~ (^|$'\n')'token '(pxt1\.[A-Za-z0-9_.-]+) ]] || _px_token=${BASH_REMATCH[2]}
+  if [[ $_px_file =~ px[kt]1\. ]]; then
     paxosd_text='expected the path of a client file but got a token; pass the file that contains it'
-  elif [[ ! -e $file ]]; then
-    paxosd_text="cannot read client file $file: no such file"
-  elif [[ ! -f $file ]]; then
-    paxosd_text="$file is not a file"
-  elif [[ ${rights:7:3} != --- ]]; then
-    paxosd_text="$file is accessible to other users; run: chmod o= $file"
-  elif [[ ! -r $file ]]; then
-    paxosd_text="cannot read client file $file: permission denied"
-  elif [[ $text == $'\xff\xfe'* || $text == $'\xfe\xff'* ]]; then
-    paxosd_text="$file is not UTF-8 text; save it as UTF-8"
-  elif [[ $text =~ (^|$'\n')[[:space:]]*pxk1\. ]]; then
-    paxosd_text="$file contains a cluster key, which is only for nodes; \"paxosd key client\" creates a client file from it"
-  elif [[ -z $token || $text != *-----END\ CERTIFICATE-----* && $name == paxosd ]]; then
-    paxosd_text="$file is not a client file or is truncated: \"paxosd key client\" writes a line \"token …\" and certificates"
-  elif [[ $text == *-----BEGIN\ CERTIFICATE-----* ]] && ! openssl x509 -noout <<<"$text" 2>/dev/null; then
-    paxosd_text="the certificates in $file are invalid; copy the file again, and check that openssl is installed"
+  elif [[ ! -e $_px_file ]]; then
+    paxosd_text="cannot read client file $_px_file: no such file"
+  elif [[ ! -f $_px_file ]]; then
+    paxosd_text="$_px_file is not a file"
+  elif [[ ${_px_rights:7:3} != --- ]]; then
+    paxosd_text="$_px_file is accessible to other users; run: chmod o= $_px_file"
+  elif [[ ! -r $_px_file ]]; then
+    paxosd_text="cannot read client file $_px_file: permission denied"
+  elif [[ $_px_text == $'\xff\xfe'* || $_px_text == $'\xfe\xff'* ]]; then
+    paxosd_text="$_px_file is not UTF-8 text; save it as UTF-8"
+  elif [[ $_px_text =~ (^|$'\n')[[:space:]]*pxk1\. ]]; then
+    paxosd_text="$_px_file contains a cluster key, which is only for nodes; \"paxosd key client\" creates a client file from it"
+  elif [[ -z $_px_token || $_px_text != *-----END\ CERTIFICATE-----* && $_px_name == paxosd ]]; then
+    paxosd_text="$_px_file is not a client file or is truncated: \"paxosd key client\" writes a line \"token …\" and certificates"
+  elif [[ $_px_text == *-----BEGIN\ CERTIFICATE-----* ]] && ! openssl x509 -noout <<<"$_px_text" 2>/dev/null; then
+    paxosd_text="the certificates in $_px_file are invalid; copy the file again, and check that openssl is installed"
   else
-    _paxosd_file=$file _paxosd_own_token=$token _paxosd_name=$name _paxosd_certificates=''
-    [[ $text != *-----BEGIN\ CERTIFICATE-----* ]] || _paxosd_certificates=$text
+    _paxosd_file=$_px_file _paxosd_own_token=$_px_token _paxosd_name=$_px_name _paxosd_certificates=''
+    [[ $_px_text != *-----BEGIN\ CERTIFICATE-----* ]] || _paxosd_certificates=$_px_text
     return 0
   fi
   return 1

@@ -8,9 +8,8 @@ readonly _PAXOSD_QUIET_MS=15000
 # $paxosd_answer and $paxosd_entry set, until the function fails. Any node can serve a watch. $3 is the
 # $paxosd_entry of an earlier response; no response reflects an older state.
 paxosd_watch() {
-  # The callback can assign to these variables, so those that must survive it have the library's prefix.
-  local _paxosd_watched _paxosd_callback=$2 _paxosd_seen=${3:-0} _paxosd_last='' _paxosd_has_result=0 until text code
-  local _paxosd_watch_status
+  local _paxosd_watched _paxosd_callback=$2 _paxosd_seen=${3:-0} _paxosd_last='' _paxosd_has_result=0
+  local _px_watch_status _px_until _px_text _px_code
   paxosd_quote "$1"
   _paxosd_watched=$REPLY
   paxosd_id=0 paxosd_no=0 paxosd_answer='' paxosd_code='' paxosd_text='' _paxosd_failures=() _paxosd_next=''
@@ -20,12 +19,12 @@ paxosd_watch() {
   }
   _paxosd_on_pipe=$(trap -p PIPE)
   _paxosd_now
-  until=$((REPLY + paxosd_timeout_ms))
-  while _paxosd_now && ((_paxosd_has_result || REPLY < until)); do
+  _px_until=$((REPLY + paxosd_timeout_ms))
+  while _paxosd_now && ((_paxosd_has_result || REPLY < _px_until)); do
     _paxosd_watch_next
-    _paxosd_watch_status=0
-    _paxosd_watch_here || _paxosd_watch_status=$?
-    case $_paxosd_watch_status in
+    _px_watch_status=0
+    _paxosd_watch_here || _px_watch_status=$?
+    case $_px_watch_status in
       0)
         _paxosd_disconnect
         return 0
@@ -33,7 +32,7 @@ paxosd_watch() {
       1) ;; # reconnect or fail over
       *)
         _paxosd_disconnect
-        _paxosd_end definite "$code" "$text"
+        _paxosd_end definite "$_px_code" "$_px_text"
         return
         ;;
     esac
@@ -47,34 +46,34 @@ paxosd_watch() {
 
 # Connects to the target of a redirect, or else to the next server.
 _paxosd_watch_next() {
-  local server=$_paxosd_next all=("${_paxosd_servers[@]}" "${_paxosd_others[@]}")
+  local _px_server=$_paxosd_next _px_all=("${_paxosd_servers[@]}" "${_paxosd_others[@]}")
   _paxosd_next=''
-  ((_paxosd_attempts <= ${#all[@]})) || _paxosd_pause $((_paxosd_attempts - ${#all[@]} - 1))
+  ((_paxosd_attempts <= ${#_px_all[@]})) || _paxosd_pause $((_paxosd_attempts - ${#_px_all[@]} - 1))
   _paxosd_attempts=$((_paxosd_attempts + 1))
-  _paxosd_connect "${server:-${all[_paxosd_turn++ % ${#all[@]}]}}"
+  _paxosd_connect "${_px_server:-${_px_all[_paxosd_turn++ % ${#_px_all[@]}]}}"
 }
 
 # Runs the watch on the connected node, using the variables of paxosd_watch. Returns 0 if the callback has
 # ended the watch, 1 to reconnect or fail over, and 2 after a permanent error.
 _paxosd_watch_here() {
-  local wait_ms=$paxosd_greeting_ms next=leave _paxosd_watch_server=$_paxosd_server
+  local _px_wait_ms=$paxosd_greeting_ms _px_next=leave _paxosd_watch_server=$_paxosd_server
   _paxosd_is_watching=1
   _paxosd_watch_ask "$_paxosd_cluster"
   _paxosd_watch_ping
   while :; do
-    _paxosd_receive "$wait_ms" || {
+    _paxosd_receive "$_px_wait_ms" || {
       if (($? == 2)); then
         _paxosd_leave unreachable
         return 1
       fi
-      case $next in
+      case $_px_next in
         leave)
           paxosd_text="no response for $paxosd_greeting_ms ms" _paxosd_leave unreachable
           return 1
           ;;
         question)
           _paxosd_watch_ping
-          wait_ms=$paxosd_greeting_ms next=leave
+          _px_wait_ms=$paxosd_greeting_ms _px_next=leave
           ;;
       esac
       continue
@@ -82,7 +81,7 @@ _paxosd_watch_here() {
     case ${_paxosd_message[type]:-0}:${_paxosd_message[read]:-} in
       8:true)
         [[ ${_paxosd_message[watch]:-} == true ]] || {
-          code=malformed text='the node does not support watches; upgrade it'
+          _px_code=malformed _px_text='the node does not support watches; upgrade it'
           return 2
         }
         _paxosd_attempts=0 _paxosd_failures=()
@@ -92,7 +91,7 @@ _paxosd_watch_here() {
           _paxosd_next=$_paxosd_watch_server
           return 1
         }
-        wait_ms=$_PAXOSD_QUIET_MS next=question
+        _px_wait_ms=$_PAXOSD_QUIET_MS _px_next=question
         ;;
       10:*) _paxosd_learn ;;
       9:*)
@@ -102,14 +101,14 @@ _paxosd_watch_here() {
         ;;
       16:*)
         _paxosd_read_error
-        case $code:$_paxosd_has_result${_paxosd_message[request.noset]:-} in
+        case $_px_code:$_paxosd_has_result${_paxosd_message[request.noset]:-} in
           # A ping response.
-          not-known-chosen:*true) wait_ms=$_PAXOSD_QUIET_MS next=question ;;
+          not-known-chosen:*true) _px_wait_ms=$_PAXOSD_QUIET_MS _px_next=question ;;
           # not-known-chosen means that the client has seen an entry that this log lacks: the cluster was
           # replaced or restored from an older backup.
           malformed:* | not-known-chosen:* | line-too-long:* | value-too-large:* | answer-too-large:* | not-connected:0) return 2 ;;
           *)
-            _paxosd_leave "$code"
+            _paxosd_leave "$_px_code"
             return 1
             ;;
         esac
@@ -129,10 +128,10 @@ _paxosd_watch_ping() {
 
 # Delivers a result. Fails if the callback fails.
 _paxosd_watch_deliver() {
-  local entry=${_paxosd_message[entry]:-${_paxosd_message[request.entry]:-0}}
+  local _px_entry=${_paxosd_message[entry]:-${_paxosd_message[request.entry]:-0}}
   paxosd_unquote "${_paxosd_message[value]:-}"
-  ((entry >= _paxosd_seen)) || return 0
+  ((_px_entry >= _paxosd_seen)) || return 0
   [[ $_paxosd_has_result == 0 || $REPLY != "$_paxosd_last" ]] || return 0
-  _paxosd_last=$REPLY _paxosd_seen=$entry _paxosd_has_result=1 paxosd_answer=$REPLY paxosd_entry=$entry
+  _paxosd_last=$REPLY _paxosd_seen=$_px_entry _paxosd_has_result=1 paxosd_answer=$REPLY paxosd_entry=$_px_entry
   "$_paxosd_callback"
 }

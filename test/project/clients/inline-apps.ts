@@ -19,7 +19,11 @@ const COMMANDS = {
     '-c',
     `import sys; sys.path.insert(0, "${PROJECT}clients/python"); from paxosd_client import run_app\n${source}`,
   ],
-  shell: (source) => ['bash', '-c', `set -eu; source '${PROJECT}clients/shell/paxosd.sh'\n${source}`],
+  shell: (source) => [
+    'bash',
+    '-c',
+    `set -euo pipefail; IFS=:; source '${PROJECT}clients/shell/paxosd.sh'\n${source}`,
+  ],
   go: (source, directory) => [buildExample(GO, source, directory)],
   rust: (source, directory) => [buildExample(RUST, source, directory)],
   java: (source, directory) => buildJavaExample(source, directory),

@@ -78,6 +78,30 @@ describe('the shell client in a host script', () => {
         ['answer to two'],
       ));
 
+    for (const separators of ["$'\\n\\t'", ',', "''"]) {
+      it(`connects to a host name and an IPv6 address with IFS=${separators} and failglob`, () =>
+        expectLines(
+          `IFS=${separators}
+          shopt -s failglob
+          getent() { printf '%s STREAM\\n' 127.0.0.1 127.0.0.2; }
+          paxosd_open "localhost:\${1##*:},[::1]:\${1##*:}" && paxosd_request one
+          printf '%s\\n' "$paxosd_answer" "\${_paxosd_others[@]%:*}"`,
+          ['answer to one', '127.0.0.2'],
+        ));
+    }
+
+    it("declares no local variable that could be one of the script's", () => {
+      const sources = readdirSync('clients/shell/lib').map((name) => `clients/shell/lib/${name}`);
+      const lines = sources.flatMap((path) => readFileSync(path, 'utf8').match(/^ *local .*/gm) ?? []);
+      const names = lines.flatMap((line) => line.match(/(?<= )[a-z]\w*(?==| |$)/g) ?? []);
+      expect(new Set(names)).to.deep.equal(new Set(['local']));
+      return expectLines(
+        `readonly host=a port=b text=c value=d status=e entry=f i=g name=h
+        paxosd_open "$1" && paxosd_request 'a"b' && echo "$paxosd_answer"`,
+        ['answer to a"b'],
+      );
+    });
+
     it('works with set -eu, which triggers only on a failed request', () =>
       expectLines(
         `set -eEu -o pipefail
