@@ -13,11 +13,12 @@ import { takeRest } from './buffer-pool.js';
 /** The limit on the head of a request or response, and on the trailers or one chunk header of a response. */
 export const MAX_HEAD_BYTES = 64 * 1024;
 
-const STATUS_LINE = /HTTP\/1\.([01]) ([1-9]\d\d)(?: ([\t -~\x80-\xff]*))?\r\n/y;
-const FIELD_LINE = /([\w!#$%&'*+.^`|~-]+):([\t -~\x80-\xff]*)\r\n/y;
+/** CGI scripts often end their lines with a bare LF, and a proxy removes spaces before a colon (RFC 9112, 2.2 and 5.1). */
+const STATUS_LINE = /HTTP\/1\.([01]) ([1-9]\d\d)(?: ([\t -~\x80-\xff]*))?\r?\n/y;
+const FIELD_LINE = /([\w!#$%&'*+.^`|~-]+)[\t ]*:([\t -~\x80-\xff]*)\r?\n/y;
 const CHUNK_LINE = /^0*([\da-f]{1,13})[\t ]*(?:;[\t -~\x80-\xff]*)?\r\n$/i;
-const CRLF = Buffer.from('\r\n');
-const EMPTY_LINE = Buffer.from('\r\n\r\n');
+const CR = 0x0d;
+const LF = 0x0a;
 
 export interface ResponseHead {
   readonly status: number;
@@ -97,22 +98,21 @@ export class ResponseParser {
   #readLines(bytes: Buffer, at: number): number {
     const stage = this.#stage;
     // Some programs send a line break after a body.
-    if (stage === 'head' && (bytes[at] === CRLF[0] || bytes[at] === CRLF[1])) return at + 1;
-    const is_section = stage === 'head' || (stage === 'trailers' && bytes[at] !== CRLF[0]);
-    const delimiter = is_section ? EMPTY_LINE : CRLF;
-    const found = bytes.indexOf(delimiter, at);
-    const end = found < 0 ? bytes.length : found + delimiter.length;
+    const is_empty_line = bytes[at] === CR || bytes[at] === LF;
+    if (stage === 'head' && is_empty_line) return at + 1;
+    const is_section = stage === 'head' || (stage === 'trailers' && !is_empty_line);
+    const last = is_section ? endOfSection(bytes, at) : bytes.indexOf(LF, at);
+    const end = last < 0 ? bytes.length : last + 1;
     check(end - at <= MAX_HEAD_BYTES);
     const text = bytes.toString('latin1', at, end);
-    if (found < 0) {
-      // Input in another protocol may never contain the delimiter.
-      check(!/(?<!\r)\n/.test(text));
+    if (last < 0) {
+      // Input in another protocol may never contain an empty line.
       if (stage === 'head' && text.includes('\n')) matchAt(STATUS_LINE, text, 0);
       this.#partial = bytes.subarray(at);
     } else if (stage === 'head') this.#onHead(text, bytes, end);
     else if (stage === 'trailers') this.#complete(end === bytes.length, parseFields(text, 0));
     else if (stage === 'chunk-end') {
-      check(found === at);
+      check(text === '\r\n');
       this.#stage = 'chunk-size';
     } else {
       this.#left_bytes = Number.parseInt(CHUNK_LINE.exec(text)?.[1] ?? '', 16);
@@ -186,6 +186,15 @@ function isChunked(codings: string): boolean {
   return is_chunked;
 }
 
+/** The position of the LF that ends the first empty line, or -1. */
+function endOfSection(bytes: Buffer, start: number): number {
+  for (let at = bytes.indexOf(LF, start); at >= 0; at = bytes.indexOf(LF, at + 1)) {
+    const next = bytes[at + 1] === CR ? at + 2 : at + 1;
+    if (bytes[next] === LF) return next;
+  }
+  return -1;
+}
+
 function check(condition: boolean): asserts condition {
   if (!condition) throw new Error('invalid HTTP response');
 }
@@ -200,7 +209,7 @@ function matchAt(pattern: RegExp, text: string, at: number): RegExpExecArray {
 /** `text` ends with an empty line. */
 function parseFields(text: string, start: number): string[] {
   const fields: string[] = [];
-  for (let at = start; at < text.length - CRLF.length;) {
+  for (let at = start; at < text.length - '\r\n'.length;) {
     const line = matchAt(FIELD_LINE, text, at);
     fields.push(line[1] ?? '', trimSpaces(line[2] ?? ''));
     at += line[0].length;

@@ -40,6 +40,8 @@ describe('the parser of HTTP responses', () => {
       `${OK}connection: a, Close\r\ncontent-length: 0\r\n\r\n`,
       '[200|OK|connection|a, Close|content-length|0][close]',
     ],
+    [`${OK}A : b\nContent-Length: 3\n\n\n\n!`, '[200|OK|A|b|Content-Length|3]\n\n![reuse]'],
+    ['HTTP/1.1 204 No\n\r\n', '[204|No][reuse]'],
     ['HTTP/1.0 204 No\r\n\r\n', '[204|No][close]'],
     ['HTTP/1.0 304 No\r\nConnection: Keep-Alive\r\n\r\n', '[304|No|Connection|Keep-Alive][reuse]'],
     [
@@ -101,7 +103,7 @@ describe('the parser of HTTP responses', () => {
 
   it('rejects invalid syntax and ambiguous framing', () => {
     const heads = [
-      ...['A : b', ' A: b', 'A: b\r\n c', 'A: b\rC: d', 'A: b\nC: d', 'A: \0', ': b', 'A'],
+      ...[' A: b', 'A: b\r\n c', 'A: b\rC: d', 'A b: c', 'A: \0', ': b', 'A'],
       ...['', '-1', '+1', '1e3', '0x1', '1, 1', '1 1', '9'.repeat(16)].map((n) => `Content-Length: ${n}`),
       ...['gzip', 'gzip, chunked', 'chunked, gzip', 'chunked, identity'].map(
         (coding) => `Transfer-Encoding: ${coding}`,
@@ -130,7 +132,6 @@ describe('the parser of HTTP responses', () => {
       ...lines.map((line) => `${line}\r\n\r\n`),
       ...bodies.map((body) => `${CHUNKED}${body}`),
       'SSH-2.0\r\n',
-      'HTTP/1.1 200 OK\n\n',
     ]) {
       for (const parts of splits(text)) {
         expect(parse(parts), JSON.stringify(parts))
