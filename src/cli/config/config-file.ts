@@ -70,6 +70,9 @@ function faultOfLine(line: string): string | undefined {
   return code && `the line contains the invisible character U+${code}; retype it`;
 }
 
+/** The parser searches the whole document for each alias. */
+const MAX_ALIASES = 200;
+
 async function parseSettings(text: string, path: string): Promise<Setting[]> {
   // Loaded on demand, because most commands read no configuration file.
   const { isAlias, isMap, isNode, isScalar, isSeq, LineCounter, parseDocument } = await import('yaml');
@@ -86,7 +89,13 @@ async function parseSettings(text: string, path: string): Promise<Setting[]> {
   const root = document.contents;
   if (root === null) return [];
   if (!isMap(root)) throw new OptionError(`${whereIs(root)}: expected one "name: value" per line`);
-  const resolved = (node: unknown): unknown => (isAlias(node) ? node.resolve(document) : node);
+  let aliases = 0;
+  const resolved = (node: unknown): unknown => {
+    if (!isAlias(node)) return node;
+    aliases++;
+    if (aliases <= MAX_ALIASES) return node.resolve(document);
+    throw new OptionError(`${whereIs(node)}: the file has too many aliases; write their values instead`);
+  };
   const isReplaceable = (node: unknown): boolean => isScalar(node) && node.comment?.trim() === REPLACEABLE;
   const final_names = new Set(
     root.items.flatMap(({ key, value }) => (isScalar(key) && !isReplaceable(value) ? [nameOf(key)] : [])),

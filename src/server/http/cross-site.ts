@@ -11,6 +11,9 @@ export function whyNotFromPage(headers: IncomingHttpHeaders): string | undefined
   const site = headers['sec-fetch-site'];
   const is_other = site !== undefined && site !== 'same-origin' && site !== 'none';
   if (!is_other && (origin === undefined || hostOf(origin) === host.toLowerCase())) return undefined;
+  if (site === 'same-origin') {
+    return `the origin ${origin} does not match the Host header; let the proxy pass that header unchanged`;
+  }
   return (
     `cross-site request${origin === undefined ? '' : ` (${origin})`} ` +
     'rejected; send the request from your server instead of the browser'

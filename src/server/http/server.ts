@@ -144,7 +144,7 @@ async function answerTo(
     check === undefined ? refusalWithoutKey(request, open_to) : check.refusalTo(request, open_to);
   if (refusal !== undefined) return refusal;
   if (route === undefined) return notFound(path, [...Object.keys(routes), ...(requests?.paths ?? [])]);
-  const route_method = method.replace('HEAD', 'GET');
+  const route_method = methodFor(route, method);
   if (!route.methods.includes(route_method)) {
     const allow = allowed(route.methods);
     return json(405, { error: `method ${method} is not allowed for ${path}; use ${allow}` }, { allow });
@@ -163,6 +163,11 @@ async function answerTo(
     // A failing route must not crash the node.
     return json(500, { error: `cannot generate the response: ${(error as Error).message}` });
   }
+}
+
+/** HAProxy's health check uses OPTIONS by default, so a public route serves that like GET. */
+function methodFor({ open_to }: Route, method: string): string {
+  return method === 'HEAD' || (method === 'OPTIONS' && open_to === 'everybody') ? 'GET' : method;
 }
 
 /** A page can rebind its own name to this node, but it has no token, and cannot omit the Host header. */

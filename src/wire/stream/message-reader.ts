@@ -11,6 +11,9 @@ const NEWLINE = 0x0a;
 /** The start of a line is worth setting aside from this length on. */
 const MIN_UNSCANNED_BYTES = 4 * 1024;
 
+/** After this many lines of a chunk, the scanner receives the rest at once, because each call has a fixed cost. */
+const MAX_SCANNED_LINES = 16;
+
 export interface MessageReaderOptions {
   /**
    * Maximum message length in bytes, excluding the newline. It also bounds the buffer for an incomplete
@@ -76,14 +79,21 @@ export class MessageReader {
   /** Adds received bytes. The caller must not modify `chunk` afterwards. */
   put(chunk: Buffer): void {
     if (this.#foreign || (this.#opening !== undefined && !this.#opens(this.#opening, chunk))) return;
+    let scanned_lines = 0;
     for (let start = this.#completeLine(chunk); start < chunk.length;) {
+      if (scanned_lines === MAX_SCANNED_LINES) {
+        return this.#putTexts(this.#scanner.scan(chunk.subarray(start)));
+      }
       const newline = chunk.indexOf(NEWLINE, start);
       if (newline < 0 && this.#setsAside(chunk, start)) return;
       const is_line = newline >= 0 && this.is_between && newline - start <= this.#max_line_bytes;
       const usual = is_line ? this.#usual.read(chunk, start, newline) : undefined;
       const end = newline < 0 ? chunk.length : newline + 1;
       if (usual !== undefined) this.#waiting.push(usual);
-      else this.#putTexts(this.#scanner.scan(chunk.subarray(start, end)));
+      else {
+        this.#putTexts(this.#scanner.scan(chunk.subarray(start, end)));
+        scanned_lines++;
+      }
       start = end;
     }
   }

@@ -161,6 +161,7 @@ front: [8090=8000, 8091=8001]
     ['data_dir: b', 'c.yaml:2: data-dir is already set at c.yaml:1'],
     ['call:\n  mail: sendmail', 'c.yaml:2: call: expected a value or a list of values'],
     ['http: [::]:8001', 'c.yaml:2: invalid YAML'],
+    [`http-name: [&a x${', *a'.repeat(10_000)}]`, 'c.yaml:2: the file has too many aliases'],
     ['app=kvapp', 'c.yaml:2: invalid YAML'],
     ['http-name:\n\t- a', 'c.yaml:3: invalid YAML: Tabs are not allowed'],
     ['---\napp: x', 'c.yaml:2: invalid YAML: a second document'],

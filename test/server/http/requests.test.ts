@@ -410,7 +410,8 @@ describe('server: requests over HTTP', () => {
     const cases: [number, Sent][] = [
       [400, { body: Buffer.from([0xff]) }],
       [415, { body: 'v', headers: { 'content-type': 'multipart/form-data; boundary=x' } }],
-      [415, { body: 'v', headers: { 'content-type': 'text/plain; charset=latin1' } }],
+      [415, { body: 'é', headers: { 'content-type': 'text/plain; charset=latin1' } }],
+      [415, { body: 'v', headers: { 'content-type': 'text/plain; charset=utf-16' } }],
       [415, { body: 'v', headers: { 'content-encoding': 'gzip' } }],
       [413, { body: 'x'.repeat(MAX_BODY_BYTES + 1), headers: { 'transfer-encoding': 'chunked' } }],
       [413, { headers: { 'content-length': String(MAX_BODY_BYTES + 1), expect: '100-continue' } }],
@@ -435,6 +436,11 @@ describe('server: requests over HTTP', () => {
     for (const [method, path] of [...WRITES, ['POST', '/reads'] as const]) {
       expect((await send(method, path, { headers: { 'content-length': '5' } })).status).to.equal(408);
     }
+  });
+
+  it('accepts ASCII text that is labelled as Latin-1', async () => {
+    const headers = { 'content-type': 'text/plain; charset=ISO-8859-1' };
+    expect((await send('POST', '/requests', { body: 'v', headers })).json['value']).to.equal('<v>');
   });
 
   it('accepts a value of the maximum size with Expect: 100-continue', async () => {

@@ -25,6 +25,12 @@ describe('server: status over HTTP', () => {
     expect([head.status, await head.text()]).to.eql([200, '']);
   });
 
+  it("accepts HAProxy's default method for a health check, but for no other route", async () => {
+    const origin = await serving(() => expect.fail('the status must not be requested'));
+    const check = (path: string) => fetch(`${origin}${path}`, { method: 'OPTIONS' });
+    expect([(await check('/healthz')).status, (await check('/status')).status]).to.eql([200, 405]);
+  });
+
   it('returns 200 for /primary only on a ready node that runs the program or, without one, leads', async () => {
     let status = {};
     const origin = await serving(

@@ -108,14 +108,14 @@ const stream = fc
     return cutAt(Buffer.concat([Buffer.from(first), ...pieces]), cuts);
   });
 
-/** The number of bytes that a reader passes to its scanner. */
-function scannedBytes(chunks: readonly Buffer[]): number {
+/** The lengths of the pieces that a reader passes to its scanner. */
+function scannedPieces(chunks: readonly Buffer[]): number[] {
   const reader = new MessageReader({ max_line_bytes: 1024 * 1024 });
   const { prototype } = TextScanner;
   const { scan } = prototype as { scan: (this: TextScanner, chunk: Buffer) => Found[] };
-  let scanned_bytes = 0;
+  const lengths: number[] = [];
   prototype.scan = function (chunk) {
-    scanned_bytes += chunk.length;
+    lengths.push(chunk.length);
     return scan.call(this, chunk);
   };
   try {
@@ -124,10 +124,25 @@ function scannedBytes(chunks: readonly Buffer[]): number {
     prototype.scan = scan;
   }
   expect(reader.waiting).to.be.above(0);
-  return scanned_bytes;
+  return lengths;
 }
 
+const scannedBytes = (chunks: readonly Buffer[]): number =>
+  scannedPieces(chunks).reduce((sum, length) => sum + length, 0);
+
 describe('wire, MessageReader', () => {
+  it('scans a flood of short lines in a few pieces, and finds the messages after it', () => {
+    const request = '{"type":7,"request":{"id":1,"no":1,"value":"v"}}';
+    for (const flood of ['\n'.repeat(60_000), `{"a":[${'1,\n'.repeat(20_000)}1]}\n`]) {
+      const chunks = [
+        Buffer.from(`{}${flood}${request}\n${request.slice(0, 9)}`),
+        Buffer.from(`${request.slice(9)}\n`),
+      ];
+      expect(scannedPieces(chunks)).to.have.length.below(20);
+      expect(plain(read(chunks, 100_000, () => 0))).to.deep.equal(plain(referenceRead(chunks, 100_000)));
+    }
+  });
+
   it('returns the same messages as LineReader and the codec, for any chunk boundaries', async () => {
     let raw = 0;
     const property = fc.property(

@@ -1,3 +1,4 @@
+import { isAscii } from 'node:buffer';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { refused, type Refused } from './outcome.js';
 
@@ -18,6 +19,21 @@ export type Body = { readonly text: string } | Refused;
 
 const TOO_LARGE = refused(413, 'value-too-large', `a value has at most ${MAX_BODY_BYTES} bytes`);
 
+const CROWDED = refused(
+  503,
+  'overloaded',
+  'too much request data is being uploaded to this node; retry later',
+);
+
+const WRONG_ENCODING = refused(
+  415,
+  'wrong-type',
+  'unsupported encoding; send the body as uncompressed UTF-8',
+);
+
+/** The default label of some libraries. Their ASCII text is also UTF-8, but any other may be mislabelled. */
+const LATIN_CHARSET = /^(iso-8859-1|latin1)$/i;
+
 /** Reads request bodies within size, memory and time limits. */
 export class Bodies {
   readonly #timeout_ms: number;
@@ -33,12 +49,9 @@ export class Bodies {
     const denial = denialOf(headers);
     if (denial !== undefined) return denial;
     if (Number(headers['content-length'] ?? 0) > MAX_BODY_BYTES) return TOO_LARGE;
-    if (this.#held_bytes >= MAX_BYTES_AT_ONCE) {
-      return refused(503, 'overloaded', 'too much request data is being uploaded to this node; retry later');
-    }
+    if (this.#held_bytes >= MAX_BYTES_AT_ONCE) return CROWDED;
     if (headers.expect?.toLowerCase() === '100-continue') response.writeContinue();
-    const chunks: Buffer[] = [];
-    let bytes = 0;
+    const body = new Chunks();
     let is_over = false;
     const late = refused(408, 'too-slow', `the request body did not arrive within ${this.#timeout_ms} ms`);
     let timer: NodeJS.Timeout | undefined;
@@ -46,11 +59,10 @@ export class Bodies {
       timer = setTimeout(() => resolve(late), this.#timeout_ms);
       request.on('data', (chunk: Buffer) => {
         // Discard data that arrives after a rejection.
-        if (is_over || bytes > MAX_BODY_BYTES) return;
-        bytes += chunk.length;
-        this.#held_bytes += chunk.length;
-        chunks.push(chunk);
-        if (bytes > MAX_BODY_BYTES) resolve(TOO_LARGE);
+        if (is_over) return;
+        const refusal = this.#add(body, chunk);
+        is_over = refusal !== undefined;
+        if (is_over) resolve(refusal);
       });
       request.on('end', () => resolve(undefined));
       // The client has disconnected, so the reason does not matter.
@@ -58,15 +70,47 @@ export class Bodies {
     });
     is_over = true;
     clearTimeout(timer);
-    this.#held_bytes -= bytes;
-    return outcome ?? decode(Buffer.concat(chunks));
+    this.#held_bytes -= body.length;
+    if (outcome !== undefined) return outcome;
+    return LATIN_CHARSET.test(charsetOf(headers)) && !isAscii(body.bytes)
+      ? WRONG_ENCODING
+      : decode(body.bytes);
+  }
+
+  #add(body: Chunks, chunk: Buffer): Refused | undefined {
+    if (body.length + chunk.length > MAX_BODY_BYTES) return TOO_LARGE;
+    if (this.#held_bytes + chunk.length > MAX_BYTES_AT_ONCE) return CROWDED;
+    this.#held_bytes += chunk.length;
+    body.add(chunk);
+    return undefined;
+  }
+}
+
+/** Copies chunks into one buffer. A client chooses their size, and each `Buffer` occupies hundreds of bytes. */
+class Chunks {
+  length = 0;
+  #buffer = Buffer.alloc(0);
+
+  get bytes(): Buffer {
+    return this.#buffer.subarray(0, this.length);
+  }
+
+  add(chunk: Buffer): void {
+    const end = this.length + chunk.length;
+    if (end > this.#buffer.length) {
+      const larger = Buffer.allocUnsafe(Math.max(end, Math.min(2 * this.length, MAX_BODY_BYTES)));
+      this.bytes.copy(larger);
+      this.#buffer = larger;
+    }
+    chunk.copy(this.#buffer, this.length);
+    this.length = end;
   }
 }
 
 /** Checks the headers that describe the body. Returns the refusal, if any. */
 function denialOf(headers: IncomingMessage['headers']): Refused | undefined {
   const type = headers['content-type'] ?? '';
-  const charset = /charset="?([\w-]+)/i.exec(type)?.[1] ?? 'utf-8';
+  const charset = charsetOf(headers);
   const encoding = headers['content-encoding'] ?? 'identity';
   if (headers['content-length'] === undefined && headers['transfer-encoding'] === undefined) {
     return refused(400, 'malformed', 'the value is missing; send it as the request body (curl --data)');
@@ -78,10 +122,12 @@ function denialOf(headers: IncomingMessage['headers']): Refused | undefined {
       'multipart bodies are not supported; send only the value (curl --data, not --form)',
     );
   }
-  if (!/^(utf-?8|us-ascii)$/i.test(charset) || encoding !== 'identity') {
-    return refused(415, 'wrong-type', 'unsupported encoding; send the body as uncompressed UTF-8');
-  }
-  return undefined;
+  const is_known = /^(utf-?8|us-ascii)$/i.test(charset) || LATIN_CHARSET.test(charset);
+  return is_known && encoding === 'identity' ? undefined : WRONG_ENCODING;
+}
+
+function charsetOf(headers: IncomingMessage['headers']): string {
+  return /charset="?([\w-]+)/i.exec(headers['content-type'] ?? '')?.[1] ?? 'utf-8';
 }
 
 function decode(bytes: Buffer): Body {
