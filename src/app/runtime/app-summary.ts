@@ -65,6 +65,8 @@ export interface LocalApp {
   readonly condition: Condition | undefined;
   /** Whether followers run it too. */
   readonly is_everywhere: boolean;
+  /** Whether it is connected, and receives no entry only because the log names no version yet. */
+  readonly is_held_for_name?: boolean;
   readonly consumer: Consumer;
 }
 
@@ -227,7 +229,8 @@ export function replacementCondition(app: LocalApp, is_compared: boolean): Condi
       ? app.condition
       : divergenceCondition(app, summary.differs_at);
   }
-  if (!app.is_everywhere) return undefined;
+  // Only a leader names the first version, so waiting for that must not keep a node from leading.
+  if (!app.is_everywhere || app.is_held_for_name === true) return undefined;
   const is_saving = summary.busy === 'saving' && summary.stalled_step === undefined;
   if (summary.obstacle !== null && !is_saving) return app.condition;
   if (is_compared) return undefined;

@@ -294,6 +294,11 @@ export abstract class Application {
     return is_exempt;
   }
 
+  /** See `LocalApp.is_held_for_name`. */
+  get is_held_for_name(): boolean {
+    return false;
+  }
+
   /** Call with each response to an entry. */
   protected assertNamed(answered: Entry): void {
     const is_named = this.logged.active_version !== undefined || this.#runs_unnamed;

@@ -117,6 +117,7 @@ export class ChildApplication extends Application {
   readonly #batcher: ApplyBatcher;
   readonly #snapshot_check: SnapshotChecker | undefined;
   readonly #failures = new AppFailures();
+  #elected_ms = 0;
   /** The primary of a managed program repeats one read, its epoch check, for nearly every response. */
   readonly #reads = new ReadCache();
 
@@ -404,7 +405,8 @@ export class ChildApplication extends Application {
     }
     // A step-down would only pass a close on to a node that has to repeat it.
     const may_step_down = this.leads && !(this.#is_retained && this.unsaved_obstacle !== undefined);
-    if (this.#failures.isReason(problem, may_step_down, this.is_everywhere)) {
+    const led_ms = may_step_down ? this.#now_ms - this.#elected_ms : undefined;
+    if (this.#failures.isReason(problem, led_ms, this.is_everywhere)) {
       driver.dispatch({ type: 'app-failed', reason: problem.text });
     }
   }
@@ -426,8 +428,12 @@ export class ChildApplication extends Application {
     return (this.options.sent_responses?.get(at) ?? 0) !== 0;
   }
 
+  get #now_ms(): number {
+    return this.options.now_ms?.() ?? performance.now();
+  }
+
   #measureSave(is_busy: boolean): void {
-    const now_ms = this.options.now_ms?.() ?? performance.now();
+    const now_ms = this.#now_ms;
     if (is_busy) {
       this.#saving = { token: this.#committer?.token, began_ms: now_ms, pause_ms: Infinity, save_ms: 0 };
       return;
@@ -515,6 +521,12 @@ export class ChildApplication extends Application {
     if (!this.is_named_or_exempt || this.#file_guard?.holds_entries === true) return true;
     // The own state of a standby that cannot load a snapshot could not be repaired.
     return this.is_standby && this.first > 0 && this.#process?.status.saves === false;
+  }
+
+  /** See `LocalApp.is_held_for_name`. */
+  override get is_held_for_name(): boolean {
+    const { done, busy } = this.#process?.status ?? {};
+    return done !== undefined && busy === undefined && !this.is_named_or_exempt;
   }
 
   /** Whether a process runs, and `version` is known to be its version. */
@@ -672,6 +684,7 @@ export class ChildApplication extends Application {
 
   override lead(): void {
     super.lead();
+    this.#elected_ms = this.#now_ms;
     this.#run();
     this.#process?.skipRestartDelay();
     this.#batcher.now();

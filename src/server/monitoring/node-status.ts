@@ -57,10 +57,10 @@ export interface NodeSources {
 /** Collects the conditions of a node from its components. */
 export function nodeConditions(state: AgentState, sources: NodeSources): BlockingCondition[] {
   const { application, comparison, versions, monitor, listener, peers, backup_sync } = sources;
-  const { summary, condition, is_everywhere, consumer } = application;
+  const { summary, condition, is_everywhere, is_held_for_name, consumer } = application;
   const leader = knownLeader(state);
   return conditionsOf(state, {
-    app: { summary, condition, is_everywhere, consumer },
+    app: { summary, condition, is_everywhere, is_held_for_name, consumer },
     is_compared: comparison.is_over,
     version: versions.condition,
     peers: peers.condition,

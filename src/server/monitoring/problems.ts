@@ -434,8 +434,8 @@ function notReady({ id, address, behind }: MemberStatus, inputs: ProblemInputs):
 }
 
 /**
- * Whether another voter's application may work although this one does not. A leader steps down only once for each
- * failure (`AppFailures`), so with leader-only placement it stays if it is elected again.
+ * Whether another voter's application may work although this one does not. A leader that is elected again with the
+ * same failure stays for a while (`AppFailures`).
  */
 function mayWorkElsewhere({ reason_code, kept }: SelfReport, { members }: MemberList): boolean {
   const is_app =

@@ -8,8 +8,8 @@ class Leader {
   readonly failures = new AppFailures();
   is_everywhere = false;
 
-  stepsDown(kind: AppProblem['kind'], at: number): boolean {
-    return this.failures.isReason({ kind, entry: entry(at), text: '' }, true, this.is_everywhere);
+  stepsDown(kind: AppProblem['kind'], at: number, led_ms = 0): boolean {
+    return this.failures.isReason({ kind, entry: entry(at), text: '' }, led_ms, this.is_everywhere);
   }
 }
 
@@ -30,6 +30,16 @@ describe('the application failures that cause a step-down', () => {
     ]);
   });
 
+  it('include the same exit again after a stay that doubles, unless followers run the application', () => {
+    const leader = new Leader();
+    const stay_s = (): number | undefined =>
+      [0, 10, 20, 40, 80, 160].find((led_s) => leader.stepsDown('exited', 5, 1000 * led_s));
+    leader.stepsDown('exited', 5);
+    expect(Array.from({ length: 6 }, stay_s)).to.deep.equal([0, 20, 40, 80, 160, 160]);
+    leader.is_everywhere = true;
+    expect(stay_s()).to.equal(undefined);
+  });
+
   it('include one hang per replay, so that a replay with several slow entries finishes', () => {
     const leader = new Leader();
     const replay_end = entry(10);
@@ -42,6 +52,6 @@ describe('the application failures that cause a step-down', () => {
 
   it('exclude those on a follower', () => {
     const problem: AppProblem = { kind: 'hanging', entry: entry(2), text: '' };
-    expect(new AppFailures().isReason(problem, false, true)).to.equal(false);
+    expect(new AppFailures().isReason(problem, undefined, true)).to.equal(false);
   });
 });

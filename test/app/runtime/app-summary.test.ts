@@ -1,6 +1,12 @@
 import { expect } from 'chai';
 import { entry } from '../../../src/core/types/ids.js';
-import { progressCondition, type AppProgress } from '../../../src/app/runtime/app-summary.js';
+import {
+  progressCondition,
+  replacementCondition,
+  summaryOfProcess,
+  type AppProgress,
+} from '../../../src/app/runtime/app-summary.js';
+import type { AppStatus } from '../../../src/app/runtime/runner/app-process.js';
 import { APPLICATION } from '../../../src/options/consumer.js';
 
 describe('the reason that an application cannot serve requests', () => {
@@ -16,6 +22,22 @@ describe('the reason that an application cannot serve requests', () => {
   it('is absent if the application is healthy or stopped', () => {
     expect(progressCondition(healthy)).to.equal(undefined);
     expect(progressCondition({ ...healthy, state: 'stopped', done: undefined })).to.equal(undefined);
+  });
+
+  it('does not keep a follower from leading if it only waits for the name of the first version', () => {
+    const condition = progressCondition({ ...healthy, done: entry(0) });
+    const about = {
+      version: 'v1',
+      standby: undefined,
+      replay_to: entry(9),
+      differs_at: undefined,
+      state_bytes: 0,
+    };
+    const status = { state: 'connected', saves: true, done: entry(0) } as AppStatus;
+    const summary = summaryOfProcess(status, { ...about, condition });
+    const app = { summary, condition, is_everywhere: true, is_held_for_name: false, consumer: APPLICATION };
+    expect(replacementCondition(app, false)?.text).to.contain('is replaying the log');
+    expect(replacementCondition({ ...app, is_held_for_name: true }, false)).to.equal(undefined);
   });
 
   for (const [description, changes, text] of [
