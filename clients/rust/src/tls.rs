@@ -73,6 +73,12 @@ impl Trust {
                 | CertificateError::NotValidYetContext { .. } => {
                     "the node's certificate is expired or not yet valid; check the system clock".into()
                 }
+                // rustls has no variant of its own for this error of webpki.
+                CertificateError::Other(other) if other.to_string().contains("CaUsedAsEndEntity") => {
+                    "the node's --tls-cert is marked as a CA, which this client rejects; issue it with \
+                     basicConstraints=CA:FALSE"
+                        .into()
+                }
                 _ if self.name.to_str() != NODE_NAME => format!(
                     "the node has no certificate for {} from a CA trusted by {}; start the node with --tls-cert and \
                      --tls-key, or create the client file without --name",

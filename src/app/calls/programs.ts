@@ -21,7 +21,7 @@ interface Named {
 export function readCall(text: string, flag: string): Named {
   const at = text.indexOf('=');
   const name = text.slice(0, Math.max(at, 0));
-  const example = `${flag} pay=https://pay.example/charges or ${flag} mail="sendmail -t -i"`;
+  const example = `${flag} pay=https://pay.example/charges or ${flag} refund=./refund.sh`;
   if (at < 0) {
     throw new OptionError(
       `${flag}: "${printable(text)}" has no name; expected NAME=COMMAND, such as ${example}`,
