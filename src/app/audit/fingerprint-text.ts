@@ -1,6 +1,7 @@
 /** The form in which nodes exchange and store a fingerprint: `KIND:HASH:PARTS` (spec.md, "Audits"). */
 import { createHash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
+import { forEachInSlices } from '../../common/slices.js';
 import type { PendingAction } from '../../core/types/pending-action.js';
 import type { Fingerprint } from '../../snapshots/fingerprint/fingerprint.js';
 
@@ -29,16 +30,20 @@ function digestOf(text: string, digits: number): string {
 }
 
 /** An action's key covers its contents. The sum is independent of their order. */
-function sumOfActions(open: readonly PendingAction[]): number {
-  return open.reduce((sum, { key }) => sum + crc32(key), 0);
+export async function sumOfActions(open: readonly PendingAction[]): Promise<number> {
+  let sum = 0;
+  await forEachInSlices(open, ({ key }) => {
+    sum += crc32(key);
+  });
+  return sum;
 }
 
-/** Combines the fingerprint of the application's file with the alarms and calls that were pending. */
-export function nameFingerprint(fingerprint: Fingerprint, open: readonly PendingAction[]): NamedFingerprint {
+/** Combines the fingerprint of the application's file with the `sumOfActions` of those that were pending. */
+export function nameFingerprint(fingerprint: Fingerprint, actions_sum: number): NamedFingerprint {
   if (fingerprint.kind === 'damaged') return { text: DAMAGED, names: [] };
   const groups = [...Map.groupBy(fingerprint.parts, (_, i) => i % MAX_PARTS).values()];
   const parts = groups.map((group) => digestOf(group.map(({ hash }) => hash).join(), PART_DIGITS));
-  const hash = digestOf(`${fingerprint.hash} ${sumOfActions(open)}`, HASH_DIGITS);
+  const hash = digestOf(`${fingerprint.hash} ${actions_sum}`, HASH_DIGITS);
   return {
     text: `${fingerprint.kind}:${hash}:${parts.join('')}`,
     names: groups.map((group) => group.map(({ name }) => name)),

@@ -9,7 +9,7 @@ import { ConditionWaiter } from '../../common/condition-waiter.js';
 import type { Entry } from '../../core/types/ids.js';
 import type { DraftResult } from '../runtime/child-application.js';
 import { EMPTY_DATABASE } from '../stream/committer.js';
-import { nameFingerprint, type NamedFingerprint } from './fingerprint-text.js';
+import { nameFingerprint, sumOfActions, type NamedFingerprint } from './fingerprint-text.js';
 import type { AuditParts } from './parts.js';
 
 /** A node that needs longer to reach the entry gives up, and a repair tries again. */
@@ -81,7 +81,7 @@ export class Sampler {
       const is_damaged = found.kind === 'damaged';
       return {
         draft,
-        fingerprint: nameFingerprint(found, open),
+        fingerprint: nameFingerprint(found, await sumOfActions(open)),
         damage: is_damaged ? found.reason : undefined,
         cost_ms: Math.round(save_ms + (is_damaged ? 0 : found.cpu_ms)),
       };

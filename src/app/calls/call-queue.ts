@@ -1,5 +1,5 @@
-import { Heap } from '../../core/collections/heap.js';
-import type { PendingCall } from '../../core/types/pending-action.js';
+import { Heap, type HeapElement } from '../../core/collections/heap.js';
+import { BEGUN_BEFORE, type PendingCall } from '../../core/types/pending-action.js';
 import type { SystemEntry } from '../../core/types/system-entry.js';
 import { limitsOf, type CallEnd, type CallLimits, type CallTarget, type RunningAttempt } from './target.js';
 
@@ -17,7 +17,7 @@ const PROBE_INTERVAL_MS = 100;
 export type CallEntry = Omit<SystemEntry, 'time_ms'>;
 
 /** A pending call and its retry state. */
-export interface Attempt {
+export interface Attempt extends HeapElement {
   call: PendingCall;
   readonly queue: CallQueue;
   /** Number of attempts so far. */
@@ -45,11 +45,12 @@ export interface Attempt {
  */
 export class CallQueue {
   readonly limits: CallLimits;
-  #open = 0;
+  /** Oldest first. */
+  readonly #open = new Set<Attempt>();
   readonly #busy = new Set<Attempt>();
   readonly #first_attempts = newHeap();
   readonly #retries = newHeap();
-  /** The earliest time of the next retry; undefined unless the last attempt to finish has failed. */
+  /** The earliest time of the next retry; undefined unless the service may be failing. */
   #probe_ms: number | undefined;
 
   constructor(
@@ -62,7 +63,15 @@ export class CallQueue {
 
   /** Whether the name has neither a target nor pending calls. */
   get is_idle(): boolean {
-    return this.target === undefined && this.#open === 0;
+    return this.target === undefined && this.size === 0;
+  }
+
+  get size(): number {
+    return this.#open.size;
+  }
+
+  get oldest(): Attempt | undefined {
+    return this.#open.values().next().value;
   }
 
   get busy(): number {
@@ -83,7 +92,11 @@ export class CallQueue {
   }
 
   open(call: PendingCall, now_ms: number): Attempt {
-    const about = {
+    const attempt: Attempt = {
+      call,
+      queue: this,
+      at_ms: now_ms,
+      state: 'waiting',
       tries: 0,
       has_started: false,
       reason: '',
@@ -91,12 +104,22 @@ export class CallQueue {
       begins: undefined,
       run: undefined,
       proposed: undefined,
+      heap_index: 0,
     };
-    const attempt: Attempt = { call, queue: this, at_ms: now_ms, state: 'waiting', ...about };
-    this.#open++;
-    // Without a target, nothing would ever remove it from the heap.
-    if (this.target !== undefined) this.#first_attempts.push(attempt);
+    this.#open.add(attempt);
+    if (this.#isRepeated(call)) this.#pushRetry(attempt, now_ms);
+    else if (this.target !== undefined) this.#first_attempts.push(attempt);
     return attempt;
+  }
+
+  /** Whether this node will repeat an earlier leader's attempt, which the service may have asked to postpone. */
+  #isRepeated({ begun }: PendingCall): boolean {
+    return this.target?.is_once === false && begun !== undefined && begun !== BEGUN_BEFORE;
+  }
+
+  #pushRetry(attempt: Attempt, now_ms: number): void {
+    this.#probe_ms ??= now_ms;
+    this.#retries.push(attempt);
   }
 
   /** Marks the call that `next_ms` refers to as running and returns it. */
@@ -117,8 +140,7 @@ export class CallQueue {
     Object.assign(attempt, { reason, at_ms: now_ms + pause_ms, state: 'waiting' });
     attempt.failing_ms ??= now_ms;
     this.#busy.delete(attempt);
-    this.#probe_ms ??= now_ms;
-    this.#retries.push(attempt);
+    this.#pushRetry(attempt, now_ms);
     return pause_ms;
   }
 
@@ -135,7 +157,9 @@ export class CallQueue {
 
   close(attempt: Attempt): void {
     this.retire(attempt);
-    this.#open--;
+    this.#first_attempts.remove(attempt);
+    this.#retries.remove(attempt);
+    this.#open.delete(attempt);
   }
 }
 
@@ -143,8 +167,6 @@ function newHeap(): Heap<Attempt> {
   return new Heap((a, b) => a.at_ms <= b.at_ms);
 }
 
-/** Returns the time of the first call in the heap that is still waiting. */
 function dueOf(heap: Heap<Attempt>): number {
-  while (heap.first?.state === 'idle') heap.pop();
   return heap.first?.at_ms ?? Infinity;
 }

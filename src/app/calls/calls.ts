@@ -28,6 +28,7 @@ import type { After } from '../../common/platform.js';
 import { CallRun } from './call-run.js';
 import { Counters } from '../../common/counters.js';
 import { limitedLog, printable, type Log } from '../../common/logging.js';
+import { SLICE_ITEMS } from '../../common/slices.js';
 import { CallQueue, type Attempt, type CallEntry } from './call-queue.js';
 import {
   isTargetName,
@@ -44,10 +45,7 @@ export const DRAIN_TIMEOUT_MS = 20_000;
 /** Minimum interval between checks of the running calls against the pending ones. */
 const POLL_MS = 10;
 
-/**
- * The interval between full scans grows with the number of pending calls. During an outage 100,000 may be
- * pending, and scanning them takes 100 ms.
- */
+/** The interval between scans grows with the number of pending calls, of which an outage may leave a million. */
 const OPEN_PER_MS = 100;
 
 /** Interval at which an entry is proposed again until it is logged, because a leader may drop it. */
@@ -59,11 +57,13 @@ const REPEAT_MS = 1000;
  */
 const MAX_SHOWN = 32;
 
+type PendingCalls = ReadonlyMap<string, PendingCall>;
+
 export interface CallsOptions {
   /** The call targets, by name. */
   readonly programs: ReadonlyMap<string, CallTarget>;
   /** The pending calls, by key; undefined while the application is replaying the log. */
-  readonly open: () => ReadonlyMap<string, PendingCall> | undefined;
+  readonly open: () => PendingCalls | undefined;
   /** Proposes an entry about a call. The proposal may be lost. */
   readonly propose: (proposed: CallEntry) => void;
   /** The round in which this node leads; undefined if it does not. */
@@ -113,6 +113,8 @@ export class Calls {
   readonly #busy = new Set<Attempt>();
   /** Time of the next full scan of the pending calls. */
   #compare_ms = -Infinity;
+  /** The scan in progress. Each step compares one call. */
+  #scan: { readonly open: PendingCalls; readonly steps: Iterator<void> } | undefined;
   readonly #ended = new Counters<string>();
   /** The callers of `drain`. Each callback is called once no attempt is busy. */
   readonly #drains = new Set<() => void>();
@@ -137,7 +139,9 @@ export class Calls {
 
   /** Cancels all attempts. The next leader repeats them. */
   stop(): void {
-    for (const attempt of this.#attempts.values()) this.#close(attempt);
+    for (const attempt of this.#busy) this.#close(attempt);
+    this.#attempts.clear();
+    this.#scan = undefined;
     this.#cancelPoll?.();
     this.#cancelTimer?.();
     this.#cancelPoll = undefined;
@@ -189,16 +193,11 @@ export class Calls {
   }
 
   get summary(): CallsSummary[] {
-    const first = new Map<string, { readonly attempt: Attempt; open: number }>();
-    for (const attempt of this.#attempts.values()) {
-      const found = first.get(attempt.queue.name);
-      if (found !== undefined) found.open++;
-      else if (first.size < MAX_SHOWN) first.set(attempt.queue.name, { attempt, open: 1 });
-    }
+    const oldest = this.#queues.values().flatMap((queue) => (queue.oldest ? [queue.oldest] : []));
     const now_ms = this.#options.now_ms();
-    return [...first].map(([name, { attempt, open }]) => ({
-      name,
-      open,
+    return [...oldest.take(MAX_SHOWN)].map((attempt) => ({
+      name: attempt.queue.name,
+      open: attempt.queue.size,
       is_named: attempt.queue.target !== undefined,
       tries: attempt.tries,
       reason: attempt.reason,
@@ -227,14 +226,28 @@ export class Calls {
     else this.#beginDue(open);
   }
 
-  #compare(open: ReadonlyMap<string, PendingCall>): void {
-    const now_ms = this.#options.now_ms();
-    this.#compare_ms = now_ms + Math.floor(open.size / OPEN_PER_MS);
-    for (const [key, attempt] of this.#attempts) if (!open.has(key)) this.#close(attempt);
+  /** Continues the scan for one slice. A new run of the application has other calls, and needs a new scan. */
+  #compare(open: PendingCalls): void {
+    if (this.#scan?.open !== open) this.#scan = { open, steps: this.#scanSteps(open) };
+    for (let count = 0; count < SLICE_ITEMS; count++) {
+      if (this.#scan.steps.next().done !== true) continue;
+      this.#scan = undefined;
+      this.#compare_ms = this.#options.now_ms() + Math.floor(open.size / OPEN_PER_MS);
+      return;
+    }
+    this.poll();
+  }
+
+  *#scanSteps(open: PendingCalls): Generator<void, void> {
+    for (const [key, attempt] of this.#attempts) {
+      if (!open.has(key)) this.#close(attempt);
+      yield;
+    }
     for (const [key, call] of open) {
       const known = this.#attempts.get(key);
-      if (known === undefined) this.#attempts.set(key, this.#queueOf(call.name).open(call, now_ms));
-      else this.#follow(known, call);
+      if (known !== undefined) this.#follow(known, call);
+      else this.#attempts.set(key, this.#queueOf(call.name).open(call, this.#options.now_ms()));
+      yield;
     }
   }
 
@@ -253,7 +266,7 @@ export class Calls {
     return queue;
   }
 
-  #beginDue(open: ReadonlyMap<string, PendingCall>): void {
+  #beginDue(open: PendingCalls): void {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
     const now_ms = this.#options.now_ms();

@@ -15,6 +15,7 @@
 import { join } from 'node:path';
 import { describeError, hasCode } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
+import { forEachInSlices } from '../../common/slices.js';
 import { entry as entryOf, type Entry } from '../../core/types/ids.js';
 import type { PendingAction } from '../../core/types/pending-action.js';
 import type { CachedResponse } from '../../core/types/snapshot.js';
@@ -34,6 +35,9 @@ const RETAINED_CHECKPOINTS = 3;
 
 /** The approximate length of a line. Other work can run between two lines. */
 const LINE_LENGTH = 64 * 1024;
+
+/** The number of lines that are parsed in one step. */
+const SLICE_LINES = 4;
 
 /** The approximate length of a response or an action in addition to its value. */
 const ITEM_LENGTH = 32;
@@ -91,7 +95,7 @@ export class CheckpointStore {
     if (!TOKEN.test(token)) return Promise.resolve(undefined);
     return this.#enqueue(async () => {
       try {
-        const checkpoint = parse(token, await this.#readFile(token));
+        const checkpoint = await parse(token, await this.#readFile(token));
         this.#retained = [token];
         return checkpoint;
       } catch (error) {
@@ -238,27 +242,35 @@ function* inBatches<Item extends { readonly value?: string | undefined }>(
   if (batch.length > 0) yield batch;
 }
 
-/** Throws if the file is incomplete or damaged. */
-function parse(token: string, bytes: Buffer): Checkpoint {
-  const lines: Line[] = [];
-  for (let start = 0; start < bytes.length;) {
+/** Throws at a line that is damaged. */
+function* linesOf(bytes: Buffer): Generator<Line, void> {
+  for (let start = 0, number = 1; start < bytes.length; number++) {
     const end = bytes.indexOf(NEWLINE, start) + 1;
     const text = end === 0 ? undefined : textOfLine(bytes.subarray(start, end));
-    if (text === undefined) throw new Error(`line ${lines.length + 1} is damaged`);
-    lines.push(JSON.parse(text) as Line);
+    if (text === undefined) throw new Error(`line ${number} is damaged`);
+    yield JSON.parse(text) as Line;
     start = end;
   }
-  const { end } = lines.pop() ?? {};
-  if (end?.token !== token || end.lines !== lines.length) throw new Error('it is incomplete');
+}
+
+/** Rejects if the file is incomplete or damaged. */
+async function parse(token: string, bytes: Buffer): Promise<Checkpoint> {
+  const answers: CachedResponse[] = [];
+  const open: PendingAction[] = [];
+  const ends: Line['end'][] = [];
+  const take = (line: Line): void => {
+    for (const { entry, value, actions } of line.responses ?? []) {
+      answers.push(actions === undefined ? [entry, value] : [entry, value, actions]);
+    }
+    open.push(...(line.open ?? []));
+    ends.push(line.end);
+  };
+  await forEachInSlices(linesOf(bytes), take, SLICE_LINES);
+  const end = ends.pop();
+  if (end?.token !== token || end.lines !== ends.length) throw new Error('it is incomplete');
   if (end.version !== VERSION) {
     throw new Error(`it has version ${end.version}, but this release supports ${VERSION}`);
   }
-  const answers = lines
-    .flatMap(({ responses = [] }) => responses)
-    .map(({ entry, value, actions }): CachedResponse =>
-      actions === undefined ? [entry, value] : [entry, value, actions],
-    );
-  const open = lines.flatMap((line) => line.open ?? []);
   const { entry, has_time, time_ms } = end;
   return { token, bytes: bytes.length, entry, has_time, time_ms, open, answers };
 }

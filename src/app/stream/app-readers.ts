@@ -112,9 +112,10 @@ export class LogReaders {
     return this.#app?.state;
   }
 
-  /** The application's pending alarms and calls; undefined while none is registered. */
+  /** The application's pending alarms and calls; undefined while none is registered, or they are being indexed. */
   get pending_actions(): PendingActions | undefined {
-    return this.#app?.pending_actions;
+    const actions = this.#app?.pending_actions;
+    return actions?.is_loaded === true ? actions : undefined;
   }
 
   handle(connection: ReaderConnection, message: ClientApp | AppResponse): void {

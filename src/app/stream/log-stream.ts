@@ -77,12 +77,22 @@ export class LogStream {
   #lines: LogLines | undefined;
   #reading = false;
   #is_awaiting_capacity = false;
+  #has_started = false;
   #stopped = false;
 
   constructor(options: LogStreamOptions) {
     this.#options = options;
     this.#next = options.first;
-    this.#pump();
+    this.#start();
+  }
+
+  /** Any entry may concern a pending action, so none is sent until those of the snapshot are indexed. */
+  #start(): void {
+    const { mode } = this.#options;
+    if (this.#stopped) return;
+    this.#has_started = mode.kind !== 'app' || mode.stream.pending_actions.loadMore();
+    if (this.#has_started) this.#pump();
+    else setImmediate(() => this.#start());
   }
 
   get mode(): StreamMode {
@@ -112,6 +122,7 @@ export class LogStream {
   }
 
   #pump(): void {
+    if (!this.#has_started) return;
     this.#sendEntries();
     this.#sendReads();
   }

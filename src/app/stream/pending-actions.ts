@@ -13,10 +13,12 @@
  *   leader may log one twice.
  * - If a replay may differ from the original run, its calls are marked as begun, because they may already
  *   have been made under other keys.
+ * - A million actions may be pending, so only `stored` and the rare `markCallsUncertain` visit them all.
  */
 import { createHash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
-import { Heap } from '../../core/collections/heap.js';
+import { SLICE_ITEMS } from '../../common/slices.js';
+import { Heap, type HeapElement } from '../../core/collections/heap.js';
 import type { Entry } from '../../core/types/ids.js';
 import { MAX_LARGE_VALUE_COST, MAX_SCHEDULED_ACTIONS } from '../../core/types/limits.js';
 import type { AppResponse, LogResponse } from '../../core/types/message.js';
@@ -48,7 +50,7 @@ interface ResponseActions {
   pending_calls: number;
 }
 
-interface Deadline {
+interface Deadline extends HeapElement {
   readonly at_ms: number;
   /** Breaks ties in request order. */
   readonly order: number;
@@ -58,27 +60,47 @@ interface Deadline {
 export class PendingActions {
   /** By key, in request order. */
   readonly #open = new Map<string, PendingAction>();
-  /** Maps each alarm's value to its key. There is at most one alarm per value. */
-  readonly #alarms = new Map<string, string>();
+  /** By value. There is at most one alarm per value. */
+  readonly #alarms = new Map<string, Deadline>();
   readonly #calls = new Map<string, PendingCall>();
   /** By entry. Only responses of this run are included, because a snapshot omits completed actions. */
   readonly #responses = new Map<number, ResponseActions>();
   #bytes = 0;
-  /** May contain stale deadlines of closed or rescheduled actions. */
-  #deadlines = newDeadlines();
+  /** By key, for the calls that have one. */
+  readonly #call_deadlines = new Map<string, Deadline>();
+  readonly #alarm_heap = new Heap(isEarlier);
+  readonly #call_heap = new Heap(isEarlier);
+  /** The remainder of `open`, until `loadMore` has reached its end. */
+  #unloaded: Iterator<PendingAction> | undefined;
   #sequence = 0;
   /** The first time entry, once this run has reached it; 0 if the loaded snapshot is later. */
   #first_time = Infinity;
 
   /**
    * `open` lists the actions pending in the loaded snapshot. If `is_enabled` is false, this application does
-   * not receive their events, and they stay pending for another version.
+   * not receive their events, and they stay pending for another version. Nothing else may be called until `loadMore`
+   * has returned true.
    */
   constructor(
     open: Iterable<PendingAction> = [],
     readonly is_enabled = true,
   ) {
-    for (const action of open) this.#add(action);
+    this.#unloaded = open[Symbol.iterator]();
+    this.loadMore();
+  }
+
+  get is_loaded(): boolean {
+    return this.#unloaded === undefined;
+  }
+
+  /** Indexes a slice of the snapshot's actions, and returns `is_loaded`. */
+  loadMore(): boolean {
+    for (let count = 0; this.#unloaded !== undefined && count < SLICE_ITEMS; count++) {
+      const next = this.#unloaded.next();
+      if (next.done === true) this.#unloaded = undefined;
+      else this.#add(next.value);
+    }
+    return this.is_loaded;
   }
 
   get open(): ReadonlyMap<string, PendingAction> {
@@ -99,10 +121,14 @@ export class PendingActions {
    * precede that, so their unstarted calls are stored as possibly made.
    */
   get stored(): PendingAction[] {
-    return [...this.#open.values()].map((action) => {
-      const is_in_doubt = this.#first_time < Infinity && !isAlarm(action) && this.precedesTime(action.key);
-      return is_in_doubt ? { ...action, begun: action.begun ?? BEGUN_BEFORE } : action;
-    });
+    const actions = [...this.#open.values()];
+    if (this.#first_time === Infinity) return actions;
+    // They are in the order of their entries.
+    for (const [i, action] of actions.entries()) {
+      if (!this.precedesTime(action.key)) break;
+      if (!isAlarm(action)) actions[i] = { ...action, begun: action.begun ?? BEGUN_BEFORE };
+    }
+    return actions;
   }
 
   /** The size of all pending actions, which `--max-pending-bytes` limits. */
@@ -112,26 +138,27 @@ export class PendingActions {
 
   /** The earliest deadline, if any. */
   get next_ms(): number | undefined {
-    this.#dropClosed();
-    return this.#deadlines.first?.at_ms;
+    return this.#earliest?.at_ms;
+  }
+
+  get #earliest(): Deadline | undefined {
+    const alarm = this.#alarm_heap.first;
+    const call = this.#call_heap.first;
+    return alarm === undefined || (call !== undefined && isEarlier(call, alarm)) ? call : alarm;
+  }
+
+  #heapOf({ action }: Deadline): Heap<Deadline> {
+    return isAlarm(action) ? this.#alarm_heap : this.#call_heap;
   }
 
   /** The time of the earliest alarm, ignoring call deadlines. */
   get next_alarm_ms(): number | undefined {
-    this.#dropClosed();
-    const { first } = this.#deadlines;
-    if (first === undefined || isAlarm(first.action)) return first?.at_ms;
-    let next_ms: number | undefined;
-    for (const key of this.#alarms.values()) {
-      const action = this.#open.get(key);
-      if (action !== undefined) next_ms = Math.min(next_ms ?? Infinity, deadlineOf(action));
-    }
-    return next_ms;
+    return this.#alarm_heap.first?.at_ms;
   }
 
-  /** Number of stored deadlines, including a bounded number of stale ones. */
+  /** Number of stored deadlines. */
   get deadlines(): number {
-    return this.#deadlines.size;
+    return this.#alarm_heap.size + this.#call_heap.size;
   }
 
   /** Pending calls by key. */
@@ -147,12 +174,14 @@ export class PendingActions {
   /** Returns up to `most` due actions in deadline order, and the next deadline after those. */
   due(now_ms: number, most: number): { readonly due: readonly PendingAction[]; readonly next_ms?: number } {
     const found: Deadline[] = [];
-    while (found.length < most && (this.next_ms ?? Infinity) <= now_ms) {
-      const first = this.#deadlines.pop();
-      if (first !== undefined) found.push(first);
+    while (found.length < most) {
+      const first = this.#earliest;
+      if (first === undefined || first.at_ms > now_ms) break;
+      this.#heapOf(first).remove(first);
+      found.push(first);
     }
     const { next_ms } = this;
-    for (const deadline of found) this.#deadlines.push(deadline);
+    for (const deadline of found) this.#heapOf(deadline).push(deadline);
     return { due: found.map(({ action }) => action), ...(next_ms !== undefined && { next_ms }) };
   }
 
@@ -160,7 +189,7 @@ export class PendingActions {
   answered(entry: Entry, requested: RequestedActions): void {
     const keys: string[] = [];
     for (const { value, at_ms = 0 } of requested.later ?? []) {
-      this.#close(this.#alarms.get(value));
+      this.#close(this.#alarms.get(value)?.action.key);
       if (at_ms === 0) continue;
       const key = keyOf(entry, '', value);
       keys.push(key, ...this.#vacate(entry, key, value));
@@ -230,7 +259,7 @@ export class PendingActions {
    * version answered those entries, and its calls are unknown.
    */
   markCallsUncertain(from: Entry): void {
-    for (const { key } of [...this.#calls.values()]) if (entryOfKey(key) >= from) this.#markUncertain(key);
+    for (const key of this.#calls.keys()) if (entryOfKey(key) >= from) this.#markUncertain(key);
   }
 
   /**
@@ -258,10 +287,23 @@ export class PendingActions {
   #add(action: PendingAction): void {
     if (!this.#open.has(action.key)) this.#bytes += sizeOf(action);
     this.#open.set(action.key, action);
-    if (isAlarm(action)) this.#alarms.set(action.value, action.key);
-    else this.#calls.set(action.key, action);
+    if (!isAlarm(action)) this.#calls.set(action.key, action);
+    this.#removeDeadline(action);
     const at_ms = deadlineOf(action);
-    if (at_ms < Infinity) this.#deadlines.push({ at_ms, order: this.#sequence++, action });
+    if (at_ms === Infinity) return;
+    const deadline = { at_ms, order: this.#sequence++, action, heap_index: 0 };
+    if (isAlarm(action)) this.#alarms.set(action.value, deadline);
+    else this.#call_deadlines.set(action.key, deadline);
+    this.#heapOf(deadline).push(deadline);
+  }
+
+  #removeDeadline(action: PendingAction): void {
+    const deadlines = isAlarm(action) ? this.#alarms : this.#call_deadlines;
+    const id = isAlarm(action) ? action.value : action.key;
+    const deadline = deadlines.get(id);
+    if (deadline === undefined) return;
+    deadlines.delete(id);
+    this.#heapOf(deadline).remove(deadline);
   }
 
   #close(key: string | undefined): void {
@@ -269,10 +311,8 @@ export class PendingActions {
     if (action === undefined) return;
     this.#open.delete(action.key);
     this.#bytes -= sizeOf(action);
-    if (isAlarm(action)) this.#alarms.delete(action.value);
-    else this.#closeCall(action.key);
-    // Each reschedule of an alarm leaves a stale deadline.
-    if (this.#deadlines.size > 2 * this.#open.size + MAX_CLOSED) this.#prune();
+    this.#removeDeadline(action);
+    if (!isAlarm(action)) this.#closeCall(action.key);
   }
 
   #closeCall(key: string): void {
@@ -282,30 +322,10 @@ export class PendingActions {
     response.pending_calls--;
     if (response.pending_calls === 0) this.#responses.delete(entryOfKey(key));
   }
-
-  #isOpen({ action }: Deadline): boolean {
-    return this.#open.get(action.key) === action;
-  }
-
-  #dropClosed(): void {
-    const deadlines = this.#deadlines;
-    while (deadlines.first !== undefined && !this.#isOpen(deadlines.first)) deadlines.pop();
-  }
-
-  #prune(): void {
-    const before = this.#deadlines;
-    this.#deadlines = newDeadlines();
-    for (let one = before.pop(); one !== undefined; one = before.pop()) {
-      if (this.#isOpen(one)) this.#deadlines.push(one);
-    }
-  }
 }
 
-/** Number of stale deadlines that is always tolerated. */
-const MAX_CLOSED = 256;
-
-function newDeadlines(): Heap<Deadline> {
-  return new Heap((a, b) => a.at_ms < b.at_ms || (a.at_ms === b.at_ms && a.order < b.order));
+function isEarlier(a: Deadline, b: Deadline): boolean {
+  return a.at_ms < b.at_ms || (a.at_ms === b.at_ms && a.order < b.order);
 }
 
 /** Returns when an alarm fires or a call's outcome becomes `unknown`; Infinity if never. */

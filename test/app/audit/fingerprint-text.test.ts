@@ -1,10 +1,14 @@
 import { expect } from 'chai';
-import { compare, differingParts, nameFingerprint } from '../../../src/app/audit/fingerprint-text.js';
-import type { PendingAction } from '../../../src/core/types/pending-action.js';
+import {
+  compare,
+  differingParts,
+  nameFingerprint,
+  sumOfActions,
+} from '../../../src/app/audit/fingerprint-text.js';
 
-function database(hashes: Readonly<Record<string, string>>, open: readonly PendingAction[] = []) {
+function database(hashes: Readonly<Record<string, string>>, actions_sum = 0) {
   const parts = Object.entries({ 'the schema': 's', ...hashes }).map(([name, hash]) => ({ name, hash }));
-  return nameFingerprint({ kind: 'sqlite', hash: JSON.stringify(parts), parts, cpu_ms: 1 }, open);
+  return nameFingerprint({ kind: 'sqlite', hash: JSON.stringify(parts), parts, cpu_ms: 1 }, actions_sum);
 }
 
 describe('the exchanged form of a fingerprint', () => {
@@ -28,12 +32,14 @@ describe('the exchanged form of a fingerprint', () => {
     expect(differingParts(own, database(tables).text)).to.deep.equal(['t4', 't20', 't36']);
   });
 
-  it('covers the pending actions, but neither their order nor whether a call has begun', () => {
+  it('covers the pending actions, but neither their order nor whether a call has begun', async () => {
     const call = { key: '1.a', value: '', name: 'pay' };
     const alarm = { key: '2.b', value: '', at_ms: 5 };
-    const { text } = database({}, [call, alarm]);
-    expect(compare(text, database({}, [alarm, { ...call, begun: 0 }]).text)).to.equal('equal');
-    expect(compare(text, database({}, [alarm]).text)).to.equal('different');
+    const { text } = database({}, await sumOfActions([call, alarm]));
+    expect(compare(text, database({}, await sumOfActions([alarm, { ...call, begun: 0 }])).text)).to.equal(
+      'equal',
+    );
+    expect(compare(text, database({}, await sumOfActions([alarm])).text)).to.equal('different');
   });
 
   it('finds no difference between kinds, in bytes, or without a fingerprint', () => {

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { SLICE_ITEMS } from '../../../src/common/slices.js';
 import { BEGUN_BEFORE, type PendingCall } from '../../../src/core/types/pending-action.js';
 import type { AttemptOptions, CallEnd, CallTarget } from '../../../src/app/calls/target.js';
 import { Calls, DRAIN_TIMEOUT_MS } from '../../../src/app/calls/calls.js';
@@ -132,6 +133,30 @@ describe('outbound calls on the leader', () => {
     leader.pass(20);
     leader.finish(leader.runs[0], { outcome: 'refused' });
     expect(leader.proposed).to.eql([{ of: '2.aa', outcome: 'unknown' }]);
+  });
+
+  it('paces the calls that another leader has begun like retries, until the service responds', () => {
+    const leader = new Leader();
+    for (let i = 0; i < 50; i++) leader.request(`${i}.aa`, 'pay', { begun: 3 });
+    leader.pass(20);
+    expect(leader.runs).to.have.length(1);
+    leader.finish(leader.runs[0], { ...FAILED, retry_after_ms: 300_000 });
+    leader.pass(200);
+    expect(leader.runs).to.have.length(3);
+    leader.finish(leader.runs[1]);
+    leader.close(leader.proposed[0]!.of!);
+    leader.pass(20);
+    expect(leader.runs.length).to.be.above(10);
+  });
+
+  it('learns of many pending calls in slices, and begins before it knows all', () => {
+    const leader = new Leader();
+    for (let i = 0; i < 2.5 * SLICE_ITEMS; i++) leader.request(`${i}.aa`);
+    leader.pass(10);
+    expect(leader.calls.status?.count).to.equal(SLICE_ITEMS);
+    leader.pass(20);
+    expect(leader.runs).to.have.length(12);
+    expect(leader.calls.summary[0]?.open).to.equal(2.5 * SLICE_ITEMS);
   });
 
   it('refuses a call whose value has a lone surrogate, without making it', () => {
@@ -457,7 +482,7 @@ describe('at-most-once calls', () => {
         leader.open.delete(run.key.slice('c1.'.length));
       }
     }
-    expect(scans, 'full scans of the pending calls').to.equal(5);
-    expect(leader.open.size, '12 at a time').to.equal(count - 50 * 12);
+    expect(scans, 'full scans of the pending calls').to.equal(4);
+    expect(leader.open.size, 'a probe, and then 12 at a time').to.be.at.most(count - 47 * 12);
   });
 });

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 
+import { SLICE_ITEMS } from '../../../src/common/slices.js';
 import { entry, readTicket } from '../../../src/core/types/ids.js';
 import {
   MessageType,
@@ -258,6 +259,29 @@ describe('streaming the log', () => {
       'the journal returned entry 2 instead of 1',
       'the journal returned entry 1 instead of 0',
     ]);
+  });
+});
+
+describe('the stream of an application with many pending alarms', () => {
+  it('indexes them in slices, and sends nothing until it has all', async () => {
+    const log = new MemoryLog().add('a');
+    const open = Array.from({ length: 5 * SLICE_ITEMS }, (_, i) => ({
+      key: `0.${i}`,
+      value: `${i}`,
+      at_ms: 1,
+    }));
+    const app = new AppStream(entry(0), log, undefined, undefined, open);
+    const sink = new Sink();
+    const mode = { kind: 'app', stream: app } as const;
+    const stream = new LogStream({ source: log, sink, first: entry(0), mode, onFailed: failed });
+    expect(app.pending_actions.alarms).to.be.below(open.length);
+    while (!app.pending_actions.is_loaded) {
+      stream.wake();
+      expect(sink.got).to.deep.equal([]);
+      await new Promise(setImmediate);
+    }
+    await settle();
+    expect([app.open, sink.got.length]).to.deep.equal([open, 1]);
   });
 });
 

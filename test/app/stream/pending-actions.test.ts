@@ -121,7 +121,7 @@ describe('pending actions (spec.md, "Alarms")', () => {
     for (let i = 0; i < 5_000; i++) {
       actions.answered(entry(i), { later: [{ value: 'a', at_ms: 10_000 + i }] });
     }
-    expect(actions.deadlines).to.be.below(300);
+    expect(actions.deadlines).to.equal(1);
     expect(actions.due(20_000, 9).due.map((action) => 'at_ms' in action && action.at_ms)).to.deep.equal([
       14_999,
     ]);

@@ -1,7 +1,7 @@
-import { Heap } from '../../../../src/core/collections/heap.js';
+import { Heap, type HeapElement } from '../../../../src/core/collections/heap.js';
 
 /** An event at a virtual time, unless it is cancelled. */
-export interface ScheduledEvent {
+export interface ScheduledEvent extends HeapElement {
   readonly at_ms: number;
   readonly order: number;
   cancelled: boolean;
@@ -17,7 +17,13 @@ export class Schedule {
   readonly #heap = new Heap<ScheduledEvent>(isBefore);
 
   after(delay_ms: number, run: () => void): ScheduledEvent {
-    const made = { at_ms: this.now_ms + delay_ms, order: this.#scheduled++, cancelled: false, run };
+    const made = {
+      at_ms: this.now_ms + delay_ms,
+      order: this.#scheduled++,
+      cancelled: false,
+      run,
+      heap_index: 0,
+    };
     this.#heap.push(made);
     return made;
   }
