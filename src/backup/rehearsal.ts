@@ -215,7 +215,8 @@ async function runTwice(
   if (saved === undefined) {
     await clock_step;
     const onAnswer = round_trip.compare.bind(round_trip);
-    await Replay.run({ ...plan, onAnswer }, (replay) => replay.executeThrough(last));
+    const app_dir = await emptyAppDirectory(plan);
+    await Replay.run({ ...plan, app_dir, onAnswer }, (replay) => replay.executeThrough(last));
     return { second_run: await finish() };
   }
   const { initial, halfway, final } = saved;
@@ -228,6 +229,13 @@ async function runTwice(
   const states = earlier.outcome === 'different' || later.outcome === 'equal' ? earlier : later;
   const versions = current_state && { versions: compareStates(current_state, final_state) };
   return { ...versions, second_run: await finish({ at: halfway.entry, states }) };
+}
+
+/** Returns the private directory of the new version, without the files of an earlier run. */
+async function emptyAppDirectory({ directory }: Plan): Promise<string> {
+  const path = join(directory, 'app-files');
+  await rm(path, { recursive: true, force: true });
+  return path;
 }
 
 interface FirstRun {
@@ -243,6 +251,7 @@ async function runFirst(plan: Plan, program: AppProgram | undefined, answers: An
   const { last, directory, round_trip } = plan;
   const next: Replay = new Replay({
     ...plan,
+    app_dir: await emptyAppDirectory(plan),
     ...(program && { ceiling: () => answers.done[0] + MAX_LEAD_ENTRIES }),
     onRead: (batch) => round_trip.pass(batch),
     onAnswer: (entry, answer) => {
@@ -257,6 +266,7 @@ async function runFirst(plan: Plan, program: AppProgram | undefined, answers: An
     new Replay({
       ...plan,
       program,
+      app_dir: join(directory, 'current-app-files'),
       ceiling: () => answers.done[1] + MAX_LEAD_ENTRIES,
       onAnswer: (entry, answer) => {
         answers.take(0, entry, answer);
@@ -313,7 +323,14 @@ async function repeat(plan: Plan, { state, end, expected }: Half): Promise<NonNu
   const stride = Math.ceil((end - state.entry) / MAX_COMMITS);
   const commitsAt = (entry: Entry): boolean => entry % stride === 0;
   const last_commit = Math.max(Math.ceil((state.entry + last) / 2), last - MAX_LOST_ENTRIES);
-  const options = { ...plan, state, is_repeated: true, onAnswer: round_trip.compare.bind(round_trip) };
+  const app_dir = await emptyAppDirectory(plan);
+  const options = {
+    ...plan,
+    app_dir,
+    state,
+    is_repeated: true,
+    onAnswer: round_trip.compare.bind(round_trip),
+  };
   const save = (replay: Replay): Promise<SavedState> => replay.save(end, join(directory, `repeated-${end}`));
   const untilCrash = (entry: Entry): boolean =>
     entry === last_commit || (entry < last_commit && commitsAt(entry));

@@ -30,6 +30,8 @@ const MIN_STEP_TIMEOUT_MS = 10_000;
 
 export interface ReplayOptions {
   readonly program: AppProgram;
+  /** The private directory of the process. It is empty, or that of `predecessor`. */
+  readonly app_dir: string;
   readonly backup: RecoverySource;
   /** The cluster time if the log has none. */
   readonly began_ms: number;
@@ -128,6 +130,7 @@ export class Replay {
     const { timeout_ms: hang_ms, log } = options;
     this.#process = new AppProcess({
       command,
+      directory: { path: options.app_dir },
       log,
       timing: { hang_ms, step_timeout_ms: Math.max(hang_ms, MIN_STEP_TIMEOUT_MS) },
       source: this.#source(),

@@ -105,25 +105,29 @@ export async function findProgram(
  */
 const PYTHON_DEFAULTS = { PYTHONUNBUFFERED: '1', PYTHONHASHSEED: '0' };
 
+/** Names the private directory of an application. Each process gets its own, so it is never inherited. */
+export const APP_DIR_VARIABLE = 'PAXOSD_APP_DIR';
+
 const OWN_SECRETS: ReadonlySet<string> = new Set(['PAXOSD_KEY_FILE', 'PAXOSD_CLIENT']);
 
 /** Returns the part of the node's environment that its children inherit. */
 export function inheritedEnvironment(options: CommandOptions): Record<string, string | undefined> {
   // Children must not get the node's credentials. The application connects to its node in plain text.
   const own = Object.entries(options.env).filter(
-    ([name]) => !OWN_SECRETS.has(name) && !name.startsWith('PAXOSD_S3_'),
+    ([name]) => !OWN_SECRETS.has(name) && !name.startsWith('PAXOSD_S3_') && name !== APP_DIR_VARIABLE,
   );
   return { ...Object.fromEntries(own), PATH: searchPath(options) };
 }
 
 /**
  * The environment of an application that is to connect to `listener`, whose line limit is `max_line_bytes`
- * (spec.md, "Applications").
+ * (spec.md, "Applications"). `directory` is its private directory.
  */
 export function childEnvironment(
   options: CommandOptions,
   listener: Address,
   max_line_bytes: number,
+  directory?: string,
 ): Record<string, string | undefined> {
   return {
     ...PYTHON_DEFAULTS,
@@ -131,6 +135,7 @@ export function childEnvironment(
     PAXOS_ADDR: listener.address,
     PAXOS_PORT: listener.port,
     PAXOS_MAX_LINE_BYTES: String(max_line_bytes),
+    ...(directory !== undefined && { [APP_DIR_VARIABLE]: directory }),
   };
 }
 

@@ -72,6 +72,14 @@ describe('a rehearsal, comparing states', () => {
     expect(found.second_run?.states).to.include({ outcome: 'equal' });
   });
 
+  it('gives each version its own directory, and retains it across the crash', async () => {
+    const found = await rehearsed(`${APP} private initial-row`, `${APP} private initial-row`);
+    expect(found).to.deep.include({ different: 0, versions: { outcome: 'equal' } });
+    // The fault shows only in a process that finds the database of its predecessor.
+    expect(found.second_run?.states).to.include({ outcome: 'different' });
+    expect((await rehearsed(`${APP} private`)).second_run?.states).to.include({ outcome: 'equal' });
+  });
+
   it('passes a correct application that gets a new directory at each start', async () => {
     const app = `sh -c 'cd "$(mktemp -d -p ${directory()})" && exec ${APP}'`;
     expect((await rehearsed(app)).second_run?.states).to.include({ outcome: 'equal' });

@@ -130,6 +130,13 @@ describe('the --app command (spec.md, "Applications")', () => {
     ]);
   });
 
+  it("passes the application's own directory, and never that of the caller", () => {
+    const inherited = options('program', { env: { PAXOSD_APP_DIR: '/live' } });
+    const listener = { address: '127.0.0.1', port: '7' };
+    expect(childEnvironment(inherited, listener, 2000, '/own')).to.include({ PAXOSD_APP_DIR: '/own' });
+    expect(childEnvironment(inherited, listener, 2000)).not.to.have.property('PAXOSD_APP_DIR');
+  });
+
   it('reports the cause and remedy for an invalid command', async () => {
     expect(await errorOf('')).to.equal('--app: the command is empty; give a program, such as --app kvapp');
     expect(await errorOf('  ')).to.include('is empty');

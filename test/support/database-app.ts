@@ -14,10 +14,12 @@
  * - `alarms` stores the time of each request and of its alarm, and with `alarm-clock` the system time of the latter.
  * - `own-commits` commits after every value.
  * - `migrated` has one more table.
+ * - `private` has its database in the directory that the node provides.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { DatabaseSync } from 'node:sqlite';
 
@@ -36,7 +38,9 @@ type Row = [id: number, name: string, note: number];
 
 const has = (trait: string): boolean => process.argv.includes(trait);
 
-const database = new DatabaseSync('accounts.db');
+const directory = has('private') ? process.env['PAXOSD_APP_DIR'] : '.';
+if (directory === undefined) throw new Error('PAXOSD_APP_DIR is not set');
+const database = new DatabaseSync(join(directory, 'accounts.db'));
 database.exec(`pragma synchronous = off;
   create table if not exists accounts (id integer primary key autoincrement, name text unique, note integer);
   create table if not exists paxosd (id integer primary key, token text)`);
@@ -44,11 +48,12 @@ if (has('migrated')) database.exec('create table if not exists branches (name)')
 if (has('initial-row')) database.exec("insert or ignore into accounts (name, note) values ('house', 0)");
 
 const uncommitted = new Set<string>();
-let sequence = existsSync('sequence') ? Number(readFileSync('sequence', 'utf8')) : 0;
+const sequence_file = join(directory, 'sequence');
+let sequence = existsSync(sequence_file) ? Number(readFileSync(sequence_file, 'utf8')) : 0;
 
 function setSequence(value: number): number {
   sequence = value;
-  writeFileSync('sequence', String(value));
+  writeFileSync(sequence_file, String(value));
   return value;
 }
 

@@ -63,6 +63,8 @@ export interface ApplicationOptions extends AppProgramOptions {
   readonly is_guarded?: boolean;
   /** A user who may own that process, in addition to the node's own. */
   readonly user?: string | undefined;
+  /** The private directory of a child process. */
+  readonly directory?: AppProcessOptions['directory'];
   /** How long a response may be outstanding before the application counts as hung: the request timeout. */
   readonly hang_ms: number;
   /** How long any step of a child process may make no progress: the start timeout. */

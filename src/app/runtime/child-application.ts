@@ -49,6 +49,7 @@ import { DivergenceHandler } from './divergence/divergence-handler.js';
 import type { Difference } from './divergence/response-check.js';
 import { NO_SENT_RESPONSES } from './divergence/sent-responses.js';
 import { ReadCache } from './read-cache.js';
+import { isAppDirectoryUsed } from './runner/app-directory.js';
 import { AppProcess, type AppProcessCallbacks, type AppProcessOptions } from './runner/app-process.js';
 import { openOwnerCheckedListener } from './runner/owner-checked-listener.js';
 import { SharedFileGuard } from './shared-files.js';
@@ -162,6 +163,8 @@ export class ChildApplication extends Application {
       new SharedFileGuard({
         standbyPid: () => (this.#role?.is_active === false ? this.pid : undefined),
         find: options.findSharedFile,
+        usesOwnDirectory: async () =>
+          options.directory !== undefined && isAppDirectoryUsed(options.directory),
         hold: () => this.hold(),
         now_ms: () => performance.now(),
         log: options.log,
@@ -242,6 +245,7 @@ export class ChildApplication extends Application {
     const step_timeout_ms = this.consumer.step_timeout_ms ?? this.options.step_timeout_ms;
     return run({
       command,
+      directory: this.options.directory,
       chooseState: (first) => this.#startAt(first, driver),
       admitFiles: (first) =>
         this.#starting_state.admit(first, () => this.options.note?.is_unchecked === true),

@@ -6,6 +6,7 @@ import type { Identity } from '../../journal/identity.js';
 import { disk } from '../../journal/storage.js';
 import { limitedLog, type Log } from '../../common/logging.js';
 import type { SnapshotSelector } from '../../cluster/snapshots/snapshot-selector.js';
+import { appDirectoryIn } from './runner/app-directory.js';
 import { AppExchange } from './runner/app-exchange.js';
 import type { Application, ApplicationOptions } from './application.js';
 import { CheckpointStore } from './checkpoint-store.js';
@@ -59,6 +60,7 @@ export async function openApplication(
     version: version === undefined ? undefined : parseAppVersion(version),
     is_guarded: key !== undefined,
     user,
+    directory: consumer.has_versions ? appDirectoryIn(data_dir, user) : undefined,
     place,
     findSharedFile: may_share_files ? findShared : undefined,
     hang_ms: timesFrom(options).request_timeout_ms,

@@ -13,7 +13,7 @@
  *   open its files late.
  * - A stopped standby resumes once no voter runs the active version. Otherwise no version could serve.
  * - Files that are not held open, or that `/proc` does not show, are not detected. So the node also logs a
- *   warning for every standby.
+ *   warning for every standby that does not use its private directory.
  */
 import { readlink } from 'node:fs/promises';
 import { hasCode } from '../../common/errors.js';
@@ -32,7 +32,7 @@ import { EMPTY_DATABASE } from '../stream/committer.js';
 /** A check reads the descriptors of the standby and, if it has data files, the environment of all processes. */
 const CHECK_INTERVAL_MS = 2000;
 
-const REMEDY = 'Give the application of each node its own files';
+const REMEDY = 'Give the application of each node its own files, such as in $PAXOSD_APP_DIR';
 
 /** Logs and caches. Runtimes such as Deno keep a cache of compiled code open in all their processes. */
 const INCIDENTAL_FILE = /\.log$|^\/var\/(cache|log)\/|\/\.cache\//;
@@ -112,6 +112,8 @@ export interface SharedFileGuardOptions {
   readonly standbyPid: () => number | undefined;
   /** See `findSharedFile`. */
   readonly find: (pid: number) => Promise<string | undefined>;
+  /** Whether the application stores files in its private directory. */
+  readonly usesOwnDirectory: () => Promise<boolean>;
   /** Stops the application until the returned function is called. */
   readonly hold: () => () => void;
   readonly now_ms: () => number;
@@ -150,14 +152,18 @@ export class SharedFileGuard {
   admit(): Promise<void> | undefined {
     const pid = this.options.standbyPid();
     if (pid === undefined || pid === this.#checked?.pid) return undefined;
-    if (!this.#has_warned) {
-      const text =
-        'a standby version runs beside the active one on this machine, and can overwrite the files that they ' +
-        `share. ${REMEDY}, if it has any`;
-      this.options.log('warn', 'app-shared-files', text);
-    }
+    if (!this.#has_warned) void this.#warn();
     this.#has_warned = true;
     return this.#check(pid);
+  }
+
+  /** Never rejects. */
+  async #warn(): Promise<void> {
+    if (await this.options.usesOwnDirectory()) return;
+    const text =
+      'a standby version runs beside the active one on this machine, and can overwrite the files that they ' +
+      `share. ${REMEDY}, if it has any`;
+    this.options.log('warn', 'app-shared-files', text);
   }
 
   /** Call periodically. */

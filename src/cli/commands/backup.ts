@@ -74,7 +74,7 @@ export function addBackup(program: Command): void {
     .addOption(backupKeyOption())
     .option(
       '--app <command>',
-      'with --check: also replay the backup twice with this application, whose files it overwrites, and compare the responses and states',
+      'with --check: also replay the backup twice with this application, whose files outside PAXOSD_APP_DIR it overwrites, and compare the responses and states',
     )
     .option(
       '--accept-loss <entry>',

@@ -19,7 +19,7 @@ If the new version supports snapshots, it runs a second time, as on another node
 of the log, and, if it has a database, with other commit points and a crash. Both runs must give the same responses and save the same
 states. States can be compared if the snapshots are SQLite databases, have equal bytes, or come with a digest. A difference between
 the states of the two versions is reported, but is no failure.
-Applications modify their own files, so give each its own directory.
+Each process gets a temporary PAXOSD_APP_DIR. If the application writes files elsewhere, give each version its own working directory.
 Exit codes: 0 no difference, 1 different responses, different states in the two runs, or an application failed, 2 usage error.`;
 
 const DEFAULT_TIMEOUT_MS = 30_000;

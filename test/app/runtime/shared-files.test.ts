@@ -18,6 +18,7 @@ class Fixture {
   readonly guard = new SharedFileGuard({
     standbyPid: () => (this.is_held ? undefined : 1),
     find: () => Promise.resolve(this.shared),
+    usesOwnDirectory: () => Promise.resolve(false),
     hold: () => {
       this.is_held = true;
       return () => (this.is_held = false);

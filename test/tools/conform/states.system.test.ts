@@ -24,7 +24,7 @@ describe('paxosd conform app, comparing states', () => {
     return found.map(({ outcome, why }) => (why === undefined ? outcome : `${outcome}: ${why}`));
   }
 
-  for (const traits of ['alarms', 'json digest', 'own-commits']) {
+  for (const traits of ['alarms private', 'json digest', 'own-commits']) {
     it(`passes a correct application: ${traits}`, async () => {
       expect(await findings(traits, CHECKS)).to.deep.equal(CHECKS.map(() => 'kept'));
     });
@@ -35,7 +35,7 @@ describe('paxosd conform app, comparing states', () => {
     ['alarms alarm-clock', 'deterministic-state', 'table accounts in its next run'],
     ['alarms alarm-clock', 'commit-points', 'table accounts in its next run'],
     ['lossy-load', 'state-after-load', 'table accounts after loading its snapshot'],
-    ['initial-row', 'state-after-restart', 'table accounts, table sqlite_sequence after a restart'],
+    ['initial-row private', 'state-after-restart', 'table accounts, table sqlite_sequence after a restart'],
     ['cursor', 'commit-points', 'table accounts with a commit after every value'],
     ['cursor json digest', 'commit-points', "the application's digest with a commit after every value"],
     [

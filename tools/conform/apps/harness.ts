@@ -1,4 +1,4 @@
-import { readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ViolationMonitor } from '../harness/violation-monitor.js';
 import { makeDirectory, removeDirectory } from '../harness/directory.js';
@@ -41,6 +41,8 @@ export class AppHarness {
   readonly #runs: AppRun[] = [];
   #directory: string | undefined;
   #files = 0;
+  /** The private directory of the latest run. */
+  #app_dir: string | undefined;
 
   /** `release` is called once this harness no longer needs the application's database for itself. */
   constructor(options: AppOptions, initial: InitialState, release: () => void) {
@@ -76,7 +78,7 @@ export class AppHarness {
     this.transcript.note(`starting the application for a node at ${LOOPBACK}:${port}`);
     const subject = new Subject(
       commandFor(this.#options.command, port),
-      { PAXOS_ADDR: LOOPBACK, PAXOS_PORT: port },
+      { PAXOS_ADDR: LOOPBACK, PAXOS_PORT: port, PAXOSD_APP_DIR: this.#nextAppDirectory() },
       this.transcript,
     );
     // A node starts its application with standard input closed.
@@ -90,6 +92,14 @@ export class AppHarness {
     if (appRun.commits) await this.#prepareDatabase(appRun);
     else this.#release();
     return appRun;
+  }
+
+  /** A database must outlive its process. The runs of any other application may overlap, and must share nothing. */
+  #nextAppDirectory(): string {
+    if (this.#app_dir !== undefined && this.#initial.commits === true) return this.#app_dir;
+    this.#app_dir = this.newFile();
+    mkdirSync(this.#app_dir, { mode: 0o700 });
+    return this.#app_dir;
   }
 
   async #whyUntestable({ commits, features }: AppRun, pid: number | undefined): Promise<string | undefined> {

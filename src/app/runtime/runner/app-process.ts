@@ -152,6 +152,7 @@ const SYSTEM: ProcessHost = {
 
 export interface AppProcessOptions {
   readonly command: CommandOptions;
+  readonly directory?: AppRunOptions['directory'];
   /** Replaces the default listener. */
   readonly openListener?: OpenAppListener;
   readonly source: AppSource;
@@ -384,6 +385,7 @@ export class AppProcess {
     const run = this.#host.startRun({
       subject: this.#consumer.subject,
       command,
+      directory: this.#options.directory,
       openListener,
       source,
       chooseState,

@@ -31,6 +31,7 @@ import {
   type CheckedCommand,
   type CommandOptions,
 } from '../../../process/app-command.js';
+import { makeAppDirectory, type AppDirectory } from './app-directory.js';
 import type { VersionWatch } from './version-watch.js';
 import { LogReaders, type LogReadersOptions } from '../../stream/app-readers.js';
 import type { Wait } from './step-watch.js';
@@ -167,6 +168,8 @@ export interface AppRunOptions {
   /** See `Consumer.subject`. */
   readonly subject: string;
   readonly command: CommandOptions;
+  /** Undefined for the replica of a managed program, which needs none. */
+  readonly directory?: AppDirectory | undefined;
   /** Replaces the default listener. */
   readonly openListener?: OpenAppListener | undefined;
   readonly source: AppSource;
@@ -318,11 +321,13 @@ export class AppRun {
   /** Never rejects. */
   async #begin(): Promise<void> {
     const { callbacks, command, openListener = openAppListener, watch, beforeStart, log } = this.#options;
+    const { directory } = this.#options;
     let failure = 'could not be given a listening port';
     try {
       this.#listener = await openListener(this.#handlers(), log);
       await watch?.scan();
       failure = 'could not be started, because the data directory cannot be written';
+      if (directory !== undefined && !this.#hasEnded()) await makeAppDirectory(directory);
       if (!this.#hasEnded()) await beforeStart?.();
       failure = 'could not be started';
       const [checked, pipes] = await Promise.all([checkCommand(command), AppPipes.open(log)]);
@@ -345,11 +350,11 @@ export class AppRun {
   }
 
   #run({ file, args }: CheckedCommand & { ok: true }, listener: Address, pipes: AppPipes): void {
-    const { command, log } = this.#options;
+    const { command, directory, log } = this.#options;
     this.#child = new SupervisedProcess({
       file,
       args: [...args, ...listenerFlags(listener)],
-      env: childEnvironment(command, listener, MAX_APP_LINE_BYTES),
+      env: childEnvironment(command, listener, MAX_APP_LINE_BYTES, directory?.path),
       pipes,
       log,
     });

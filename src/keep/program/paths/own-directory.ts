@@ -9,6 +9,7 @@ import { resolveLinks } from '../../sqlite/paths.js';
 /** The entries that a node creates in its data directory (docs/appendix/formats.md). Temporary ones have a suffix. */
 const NODE_ENTRIES = [
   'answers',
+  'app-files',
   'application.json',
   'attachments',
   'backup-verification',
