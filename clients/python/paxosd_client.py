@@ -83,6 +83,8 @@ from _paxosd.messages import (  # noqa: E402
 )
 from _paxosd.pending import FIRST_BACKOFF_MS, LONGEST_BACKOFF_MS, backoff_ms  # noqa: E402
 from _paxosd.requests import AppRequest  # noqa: E402
+from _paxosd.sqlite_app import SqliteApp  # noqa: E402
+from _paxosd.testing import PendingAlarm, PendingCall, TestDriver  # noqa: E402
 from _paxosd.watch import WatchEvent  # noqa: E402
 
 __all__ = [
@@ -115,12 +117,16 @@ __all__ = [
     "MAX_SAFE_INTEGER",
     "MAX_VALUE_COST",
     "NUMBER_WINDOW",
+    "PendingAlarm",
+    "PendingCall",
     "ProtocolError",
     "Received",
     "RequestError",
     "SESSION_OVER",
     "Server",
     "Session",
+    "SqliteApp",
+    "TestDriver",
     "UNREACHABLE",
     "UnknownOutcomeError",
     "WatchEvent",

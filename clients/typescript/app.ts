@@ -2,7 +2,9 @@ import { quote } from './long-text.js';
 import { hash } from 'node:crypto';
 import type { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
+import { inspect } from 'node:util';
 import { openSocket } from './access.js';
+import { HandlerFailure, LocalFailure } from './app-failures.js';
 import { credentialsFrom } from './credentials.js';
 import { Transaction, type AppDatabase } from './database.js';
 import { parseErrorText } from './errors.js';
@@ -183,7 +185,11 @@ async function serve(node: ServerAddress, application: Application): Promise<voi
 type AnyOptions = Partial<TimedOptions> & Pick<AppOptions, 'first'>;
 
 /** The handler together with its options. */
-type Application = AnyOptions & { readonly handle: TimedHandler };
+export type Application = AnyOptions & {
+  readonly handle: TimedHandler;
+  /** Receives a handler's exception, unless it is an `AppError`. `TestDriver` throws it. */
+  readonly onFailure?: (error: unknown) => void;
+};
 
 /**
  * Encodes the handshake. With a token it opens no session: none is needed, and the role `app` permits none.
@@ -381,7 +387,7 @@ function take(
 /**
  * Applies a message and returns the response line, if one is due. Returns a promise only if the handler does.
  */
-function apply(
+export function apply(
   message: Received,
   application: Application,
 ): string | undefined | Promise<string | undefined> {
@@ -392,6 +398,11 @@ function apply(
   if (message.type !== MessageType.LogResponse) return undefined;
   const actions = application.later && actionsFor(message);
   const onError = (error: unknown): string | undefined => {
+    if (error instanceof LocalFailure) throw error;
+    if (!(error instanceof AppError)) {
+      application.onFailure?.(error instanceof HandlerFailure ? error.cause : error);
+    }
+    if (error instanceof HandlerFailure) return failureLine(message, error, actions);
     if (!(error instanceof ActionLimitError)) return answerLine(message, rejection(error, message));
     process.stderr.write(`the handler stopped at entry ${message.entry}: ${error.message}\n`);
     return answerLine(message, `error: ${error.message}`, actions);
@@ -455,6 +466,7 @@ async function saveOrLoad(
     void result.written.then(saved, failed).then((line) => answers.add(line) ?? answers.flush());
     return undefined;
   } catch (error) {
+    if (error instanceof LocalFailure) throw error;
     return failed(error);
   }
 }
@@ -484,6 +496,29 @@ function rejection(error: unknown, { entry, read }: Received): string {
 }
 
 const READ_FAILED = 'the read handler failed';
+
+/**
+ * Logs an exception whose effects have been undone, and returns the response. That has no details, because
+ * they may differ between nodes.
+ */
+function failureLine(
+  message: Received,
+  { cause }: HandlerFailure,
+  actions?: PendingActions,
+): string | undefined {
+  const { id, no, entry, read, noset } = message;
+  const failed = read ? READ_FAILED : 'the handler failed';
+  process.stderr.write(`${describe(new Error(`${failed} ${occasionOf(message)}`, { cause }))}\n`);
+  actions?.close();
+  if (noset) return undefined;
+  const value = `error: ${failed}`;
+  return encodeLine({ type: MessageType.AppResponse, request: { id, no }, entry, value, read, failed: true });
+}
+
+function occasionOf({ entry, later, called, outcome }: Received): string {
+  if (!later) return `at entry ${entry}`;
+  return `at entry ${entry}, ${called === '' ? 'an alarm' : `the result "${outcome}" of the call "${called}"`}`;
+}
 
 function answerLine(
   { id, no, entry, noset, read }: Received,
@@ -519,7 +554,7 @@ export async function runApp(handle: TimedHandler, options?: AnyOptions): Promis
     await serve(readAppAddress(process.argv.slice(2), process.env), { ...options, handle });
   } catch (error) {
     process.stderr.write(`${describe(error)}\n`);
-    return exit(1);
+    return exit(error instanceof LocalFailure ? error.exit_code : 1);
   }
   return exit(0);
 }
@@ -527,5 +562,5 @@ export async function runApp(handle: TimedHandler, options?: AnyOptions): Promis
 function describe(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   if (error.cause instanceof Error) return `${error.message}: ${error.cause.stack ?? error.cause.message}`;
-  return error.cause === undefined ? error.message : `${error.message}: ${JSON.stringify(error.cause)}`;
+  return error.cause === undefined ? error.message : `${error.message}: ${inspect(error.cause)}`;
 }

@@ -17,7 +17,7 @@ export interface AppDatabase {
 }
 
 /** The token that stands for an empty database (spec.md, "Checkpoints"). */
-const EMPTY_DATABASE = 'new';
+export const EMPTY_DATABASE = 'new';
 
 type ResponseLine = string | undefined;
 

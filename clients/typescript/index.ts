@@ -37,6 +37,10 @@ export {
   type TimedOptions,
 } from './app.js';
 export type { AppDatabase } from './database.js';
+export { SqliteApp, type SqliteAppOptions, type SqliteHandler } from './sqlite/app.js';
+export type { SqliteConnection } from './sqlite/driver.js';
+export type { Migration } from './sqlite/migrations.js';
+export { TestDriver, type PendingAlarm, type PendingCall, type TestDriverOptions } from './test-driver.js';
 export type { AppRequest, TimedRequest } from './requests.js';
 export {
   formatServer,

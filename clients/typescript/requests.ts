@@ -53,6 +53,8 @@ function lineLimit(): number {
  */
 export class ActionLimitError extends RangeError {}
 
+type RequestField = Exclude<keyof TimedRequest, 'later' | 'call'>;
+
 interface Alarm {
   readonly value: string;
   readonly at_ms: number;
@@ -118,7 +120,7 @@ export class PendingActions {
   }
 
   /** The functions do not use `this`, so a handler can destructure the request. */
-  requestOf({ id, no, entry, time_ms, called, outcome, answer }: Received): TimedRequest {
+  requestOf({ id, no, entry, time_ms, called, outcome, answer }: Pick<Received, RequestField>): TimedRequest {
     return {
       id,
       no,

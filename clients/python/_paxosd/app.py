@@ -15,6 +15,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, NamedTuple, NoReturn
 
+from .app_failures import HandlerFailure, LocalFailure
 from .credentials import Credentials, find_credentials
 from .errors import AppError, ProtocolError
 from .messages import (
@@ -42,7 +43,7 @@ _FINAL_FLUSH_TIMEOUT_S = 1.0
 _READ_FAILED = "the read handler failed"
 
 # The token that stands for an empty database (spec.md, "Checkpoints").
-_EMPTY_DATABASE = "new"
+EMPTY_DATABASE = "new"
 
 _ROLLED_BACK = (
     "the database was rolled back at entry %d, which also undid earlier requests; "
@@ -75,7 +76,7 @@ class Database:
         self.commit = commit
 
 
-class _Transaction:
+class Transaction:
     """Stores the tokens of a `Database`, and detects a rollback by the loss of the last one."""
 
     def __init__(self, database: Database) -> None:
@@ -146,14 +147,16 @@ def _read_flag(argv: Sequence[str], name: str) -> str | None:
     return None
 
 
-class _Handlers(NamedTuple):
+class Handlers(NamedTuple):
     handle: AppHandler
     read: AppHandler | None
-    save: StateFile | None
-    load: StateFile | None
-    later: LaterHandler | None
-    transaction: _Transaction | None
-    digest: Digest | None
+    save: StateFile | None = None
+    load: StateFile | None = None
+    later: LaterHandler | None = None
+    transaction: Transaction | None = None
+    digest: Digest | None = None
+    # Receives a handler's exception, unless it is an AppError. `TestDriver` raises it.
+    on_failure: Callable[[Exception], None] | None = None
 
 
 class _Responses:
@@ -224,7 +227,7 @@ def serve_app(
     able = {"reads": read is not None, "saves": save is not None, "later": later is not None}
     app: dict[str, Any] = {"type": CLIENT_APP, "entry": first, **able}
     if database is not None:
-        app["resume"] = database.token() or _EMPTY_DATABASE
+        app["resume"] = database.token() or EMPTY_DATABASE
     own = find_credentials(credentials)
     if own is None:
         hello = encode_line({"type": CLIENT_CONNECT_REQUEST}) + encode_line(app)
@@ -234,8 +237,8 @@ def serve_app(
     with _connect(node, own) as connection:
         try:
             connection.sendall(hello)
-            transaction = None if database is None else _Transaction(database)
-            _serve_lines(connection, _Handlers(handle, read, save, load, later, transaction, digest))
+            transaction = None if database is None else Transaction(database)
+            _serve_lines(connection, Handlers(handle, read, save, load, later, transaction, digest))
         except (ConnectionError, ssl.SSLError):
             return
         except (Exception, SystemExit):
@@ -271,7 +274,7 @@ def _connect(node: Server, credentials: Credentials | None) -> socket.socket:
         raise OSError(credentials.explain(error)) from error
 
 
-def _serve_lines(connection: socket.socket, handlers: _Handlers) -> None:
+def _serve_lines(connection: socket.socket, handlers: Handlers) -> None:
     rest = b""
     responses = _Responses(connection)
     while True:
@@ -297,13 +300,16 @@ def _serve_lines(connection: socket.socket, handlers: _Handlers) -> None:
             responses.flush()
 
 
-def _serve(message: Received, handlers: _Handlers, responses: _Responses) -> bytes:
+def _serve(message: Received, handlers: Handlers, responses: _Responses) -> bytes:
     if message.save or message.load:
         return _save_or_load(message, handlers, responses)
     if message.type == ERROR:
         print(f"error from the node: {message.error}", file=sys.stderr, flush=True)
-    if message.type != LOG_RESPONSE:
-        return b""
+    return execute(message, handlers) if message.type == LOG_RESPONSE else b""
+
+
+def execute(message: Received, handlers: Handlers) -> bytes:
+    """Handles a commit, a write, a read, an alarm or a call's result, and returns the response."""
     if handlers.transaction is None:
         return _apply(message, handlers)
     try:
@@ -313,7 +319,7 @@ def _serve(message: Received, handlers: _Handlers, responses: _Responses) -> byt
         raise RuntimeError(f"the database failed at entry {message.entry}") from error
 
 
-def _save_or_load(message: Received, handlers: _Handlers, responses: _Responses) -> bytes:
+def _save_or_load(message: Received, handlers: Handlers, responses: _Responses) -> bytes:
     """Saves or loads a snapshot and returns the line that reports success or the error. The line of a
     background save is sent later.
     """
@@ -328,6 +334,8 @@ def _save_or_load(message: Received, handlers: _Handlers, responses: _Responses)
         if message.save and (inspect.isroutine(write) or isinstance(write, partial)):
             threading.Thread(target=_finish_save, args=(message, write, handlers.digest, responses), daemon=True).start()
             return b""
+    except LocalFailure:
+        raise
     except Exception as error:
         return _file_response(message, error)
     return _file_response(message, digest=_digest_of(message.save, handlers.digest))
@@ -363,35 +371,60 @@ def _file_response(message: Received, error: BaseException | None = None, digest
     return encode_line({**done, "value": str(error) or type(error).__name__})
 
 
-def _apply(message: Received, handlers: _Handlers) -> bytes:
+def _apply(message: Received, handlers: Handlers) -> bytes:
     if handlers.later is not None and not message.time_ms:
         raise ProtocolError("the `later` handler needs timestamps, which this older node does not send; upgrade the node")
     actions = PendingActions() if handlers.later is not None and not message.read else None
     request = request_of(message, actions)
+    failure = None
     try:
         value = _answer(message, request, handlers)
         if not isinstance(value, str):
             raise TypeError(f"the handler returned {type(value).__name__} at entry {message.entry}, not a str")
     except AppError as error:
         value, actions = f"error: {error}", None
-    except ActionLimitError as error:
-        print(f"the handler stopped at entry {message.entry}: {error}", file=sys.stderr, flush=True)
-        value = f"error: {error}"
+    except LocalFailure:
+        raise
     except Exception as error:
-        if not message.read:
-            raise RuntimeError(f"the handler failed at entry {message.entry}") from error
-        # A read changes no state, so the process can continue. Clients do not receive the details.
-        print(f"{_READ_FAILED}: {traceback.format_exc()}", end="", file=sys.stderr, flush=True)
-        value = "error: " + _READ_FAILED
+        failure = error
     request._actions = None  # later alarms and calls would be lost
+    if failure is not None:
+        value = _failure_response(message, failure, handlers)
     if message.noset:
         return b""
     asked = {"id": message.id, "no": message.no}
     answer = {"type": APP_RESPONSE, "request": asked, "entry": message.entry, "value": value, "read": message.read}
+    if isinstance(failure, HandlerFailure):
+        return encode_line({**answer, "failed": True})
     return encode_line({**answer, "value": actions.fit(value), **actions.fields()} if actions else answer)
 
 
-def _answer(message: Received, request: AppRequest, handlers: _Handlers) -> str:
+def _failure_response(message: Received, failure: Exception, handlers: Handlers) -> str:
+    """Logs a handler's exception, and returns the response. Fails if the state may be partly changed."""
+    is_undone = isinstance(failure, HandlerFailure)
+    error = failure.error if isinstance(failure, HandlerFailure) else failure
+    if handlers.on_failure is not None:
+        handlers.on_failure(error)
+    if isinstance(failure, ActionLimitError):
+        print(f"the handler stopped at entry {message.entry}: {error}", file=sys.stderr, flush=True)
+        return f"error: {error}"
+    if not (is_undone or message.read):
+        raise RuntimeError(f"the handler failed at entry {message.entry}") from error
+    # The response has no details, because they may differ between nodes.
+    failed = _READ_FAILED if message.read else "the handler failed"
+    heading = f"{failed} {_occasion_of(message)}" if is_undone else failed
+    print(f"{heading}: {''.join(traceback.format_exception(error))}", end="", file=sys.stderr, flush=True)
+    return f"error: {failed}"
+
+
+def _occasion_of(message: Received) -> str:
+    if not message.later:
+        return f"at entry {message.entry}"
+    what = f'the result "{message.outcome}" of the call "{message.called}"' if message.called else "an alarm"
+    return f"at entry {message.entry}, {what}"
+
+
+def _answer(message: Received, request: AppRequest, handlers: Handlers) -> str:
     if message.later and handlers.later is not None:
         handlers.later(message.value, request)
         return ""
@@ -427,6 +460,9 @@ def run_app(
         sys.exit(f"cannot connect to the node at {format_server(node)}: {error}")
     except ProtocolError as error:
         sys.exit(str(error))
+    except LocalFailure as error:
+        traceback.print_exc()
+        sys.exit(error.exit_code)
     except Exception:
         traceback.print_exc()
         sys.exit(1)

@@ -71,6 +71,14 @@ from _paxosd.pending import (
 from _paxosd.requests import (
     AppRequest as AppRequest,
 )
+from _paxosd.sqlite_app import (
+    SqliteApp as SqliteApp,
+)
+from _paxosd.testing import (
+    PendingAlarm as PendingAlarm,
+    PendingCall as PendingCall,
+    TestDriver as TestDriver,
+)
 from _paxosd.watch import (
     WatchEvent as WatchEvent,
 )

@@ -11,6 +11,7 @@ import { AppReads, passOn, whyNoRead, type SentRead } from './app-reads.js';
 import { AppStream, MAX_UNANSWERED_ENTRIES, type AppSource, type Suspects } from './app-stream.js';
 import { refusal, type AppProblem } from './app-problem.js';
 import { UNREQUESTED_COMMIT, type CheckpointState, type Committer } from './committer.js';
+import { NO_HANDLER_FAILURES, withFailure, type HandlerFailures } from './handler-failures.js';
 import { HangWatch, type ConnectedStep } from './hang-watch.js';
 import type { LogStreamOptions } from './log-stream.js';
 import { LogTime } from './log-time.js';
@@ -61,6 +62,8 @@ export interface AppStreamPosition {
   readonly wait?: ConnectedStep | undefined;
   /** Its last invalid response. */
   readonly invalid?: InvalidResponse;
+  /** Absent until a handler has failed. */
+  readonly failures?: HandlerFailures;
 }
 
 export interface RegisteredAppOptions {
@@ -111,6 +114,7 @@ export class RegisteredApp {
   #invalid: InvalidResponse | undefined;
   /** The last response whose alarms and calls were discarded. No later message clears it. */
   #discarded: InvalidResponse | undefined;
+  #failures = NO_HANDLER_FAILURES;
 
   constructor(options: RegisteredAppOptions) {
     const { message, state, source, callbacks, suspects, committer } = options;
@@ -168,6 +172,7 @@ export class RegisteredApp {
       ...(wait && { wait }),
       ...saves,
       ...(invalid && { invalid }),
+      ...(this.#failures.count > 0 && { failures: this.#failures }),
     };
     return hanging === undefined ? state : { ...state, hanging: hanging.entry };
   }
@@ -293,6 +298,8 @@ export class RegisteredApp {
     const { entry, value } = message;
     this.files.noteResponse(entry);
     this.#forgetInvalid(entry);
+    if (message.failed === true)
+      this.#failures = withFailure(this.#failures, message, message.request.id === 0);
     const actions_digest = this.#actionsDigest(message);
     if (fitsLog(value)) callbacks.onAnswer(entry, value, actions_digest);
     else this.#answerTooLarge(entry);
@@ -341,6 +348,7 @@ export class RegisteredApp {
       return this.#options.callbacks.onProblem(problem);
     }
     if (read === due) this.#forgetInvalid(undefined);
+    if (message.failed === true) this.#failures = withFailure(this.#failures, message, false);
     if (countActions(message) > 0) this.#reportIgnoredActions(message, 'a read cannot have side effects');
     this.#passOn(read, fitsLog(message.value) ? message.value : undefined);
     this.#onProgress();

@@ -653,6 +653,8 @@ export const MESSAGES = {
     commit: COMMIT,
     /** Extension: in the response to a `save`, the application's own hash of the saved state. */
     digest: optional(TEXT),
+    /** Extension: the handler has thrown an exception, and its effects were undone (spec.md, "Failed handlers"). */
+    failed: optional(FLAG),
   },
   /** Any program → node: shut down. Intended for test scripts. */
   Done: { token: TOKEN },

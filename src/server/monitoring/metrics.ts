@@ -248,7 +248,14 @@ function application({ app, audit, deciding: active = null, rollout, entries }: 
       entries.applied === null ? 0 : Math.max(0, entries.chosen - entries.applied),
     ),
     ...('restarts' in app
-      ? [counter('application_restarts_total', 'Restarts of the application after it exited.', app.restarts)]
+      ? [
+          counter('application_restarts_total', 'Restarts of the application after it exited.', app.restarts),
+          counter(
+            'application_handler_failures_total',
+            'Requests, alarms and results of calls that an exception has failed since the application started.',
+            app.handler_failures?.count ?? 0,
+          ),
+        ]
       : []),
   ];
 }

@@ -175,6 +175,7 @@ export class Monitor {
       differs_at: ('differs_at' in app ? app.differs_at : undefined) ?? null,
       ...(status.audit && { audit: status.audit }),
       invalid_response: invalid_response && describeInvalidResponse(invalid_response),
+      failed_actions: 'restarts' in app ? app.handler_failures?.unreported : undefined,
       snapshot_fault,
       save_failure,
       backlog: this.#backlog_watch.backlog,

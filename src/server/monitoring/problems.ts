@@ -89,6 +89,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
   'app-diverged': divergences,
   'state-set-aside': setAsideStates,
   'app-invalid-response': forEachMember(invalidResponse),
+  'app-handler-failed': failedActions,
   'app-snapshot': forEachMember(snapshotFault),
   'app-save-failed': forEachMember(saveFailure),
   'write-missed': forEachMember(missedWrite),
@@ -354,6 +355,23 @@ function invalidResponse({ id }: MemberStatus, { reports }: ProblemInputs): Prob
   const advice = 'Fix the application, and test it. Restarting it clears this problem.';
   const text = `The application on node ${id} ${invalid_response}.`;
   return [{ text, advice, command: 'paxosd conform app --help' }];
+}
+
+/** Every node executes the same entries, so the one that has seen the most failures reports for all. */
+function failedActions({ reports }: ProblemInputs): Problem[] {
+  const [failed] = [...reports.values()]
+    .flatMap(({ member, failed_actions }) => (failed_actions ? [{ member, ...failed_actions }] : []))
+    .sort((a, b) => b.last_entry - a.last_entry || b.count - a.count);
+  if (failed === undefined) return [];
+  const { member, count, last_entry } = failed;
+  const earlier = count > 1 ? `, and on ${(count - 1).toLocaleString('en')} before it` : '';
+  const text =
+    `The application's handler failed on the alarm or call result at entry ${last_entry}${earlier}. ` +
+    'Its changes were undone, and it will not be delivered again.';
+  const advice =
+    `The log of node ${member} has the exception. Deploy a fix, and repeat the lost work with a request. ` +
+    'Restarting the applications clears this problem.';
+  return [{ text, advice }];
 }
 
 function snapshotFault({ id }: MemberStatus, { reports }: ProblemInputs): Problem[] {

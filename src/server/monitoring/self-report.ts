@@ -134,6 +134,10 @@ const REPORT_FIELDS = {
   audit: auditStatus,
   /** Its application's last invalid response, completing "the application …". */
   invalid_response: maybeText,
+  /** The alarms and results of calls on which a handler has failed since its application started. */
+  failed_actions: optional(
+    object<{ count: number; last_entry: number }>({ count: number, last_entry: number }),
+  ),
   /** A key of `SNAPSHOT_FAULTS`, if its application's last snapshot had a fault. */
   snapshot_fault: maybeText,
   /** The last of repeated failures of `save`, completing "the application …". */

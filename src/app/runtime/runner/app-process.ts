@@ -17,6 +17,7 @@
  */
 import type { AppRead } from '../../../core/types/effect.js';
 import type { Entry, ReadTicket } from '../../../core/types/ids.js';
+import type { HandlerFailures } from '../../stream/handler-failures.js';
 import type { InvalidResponse } from '../../../core/types/invalid-response.js';
 import type { SaveResult } from '../../../snapshots/save-result.js';
 import { STOP_GRACE_MS } from '../../../process/supervised-process.js';
@@ -214,6 +215,8 @@ export interface AppStatus {
   readonly last_end: string;
   /** Set if the previous run ended by itself. */
   readonly has_failed?: true;
+  /** Absent until a handler of the current run has failed. */
+  readonly handler_failures?: HandlerFailures;
 }
 
 export class AppProcess {
@@ -268,6 +271,7 @@ export class AppProcess {
       ...(stalled && { stalled_step: stalled.step }),
       last_end: this.#lastEnd,
       ...(this.#failedRuns > 0 && { has_failed: true }),
+      ...(app?.failures && { handler_failures: app.failures }),
     };
   }
 

@@ -1,0 +1,210 @@
+"""The connection that handlers and migrations receive. It checks each statement, and sees each error even if
+the handler catches it.
+"""
+
+import sqlite3
+import weakref
+from collections.abc import Callable
+from types import TracebackType
+from typing import Any, Literal, NamedTuple, NoReturn, Self
+
+from .sqlite_errors import RefusedSql, kind_of, result_code_of
+from .sqlite_functions import SqlFunctions
+from .sqlite_statements import TRANSACTION, refusal_of
+
+# Below the node's default request timeout, so that a lock is reported as such.
+_BUSY_TIMEOUT_S = 2.0
+
+# The authorizer does not see a cached statement again, so the adapter's own must differ from any handler's.
+_OWN_STATEMENT = " -- paxosd"
+
+type Configure = Callable[[sqlite3.Connection], object]
+
+
+class Outcome(NamedTuple):
+    """How the application's code has ended. Unless it has an `error`, it has returned `value`."""
+
+    value: Any = None
+    error: Exception | None = None
+
+
+class Guard:
+    """Owns a connection, and lends it to the application's code."""
+
+    def __init__(self, path: str, configure: Configure | None) -> None:
+        self._is_lent = False
+        # SQLite replaces the message of an authorizer or a function with its own.
+        self._refusal: str | None = None
+        # The error after which the application must execute nothing more: a local one, or a full rollback.
+        self._ending_error: Exception | None = None
+        # A cursor whose rows were not all read would keep its statement running, and so prevent a commit.
+        self._cursors: set[weakref.ref[sqlite3.Cursor]] = set()
+        # While this is false, the connection behaves like any other.
+        self.is_active = False
+        self.db = db = _Connection(path, timeout=_BUSY_TIMEOUT_S, autocommit=True)
+        db.guard = self
+        self._own = sqlite3.Cursor(db)
+        self._own.row_factory = None
+        db.setconfig(sqlite3.SQLITE_DBCONFIG_DEFENSIVE, True)
+        db.setconfig(sqlite3.SQLITE_DBCONFIG_ENABLE_FKEY, True)
+        if configure is not None:
+            configure(db)
+        self.functions = SqlFunctions(db, self._refuse)
+        db.set_authorizer(self._authorize)
+        self.is_active = True
+
+    def run(self, sql: str, *parameters: object) -> None:
+        """Executes one of the adapter's own statements."""
+        self._own.execute(sql + _OWN_STATEMENT, parameters)
+
+    def values(self, sql: str) -> list[Any]:
+        """Returns the first column of each row."""
+        return [row[0] for row in self._own.execute(sql + _OWN_STATEMENT).fetchall()]
+
+    def value(self, sql: str) -> Any:
+        """Returns the first column of the first row, or None."""
+        rows = self._own.execute(sql + _OWN_STATEMENT).fetchall()
+        return rows[0][0] if rows else None
+
+    def lend(self, time_ms: int, code: Callable[[sqlite3.Connection], object]) -> Outcome:
+        """Calls the application's code within a transaction. Raises any local error that SQLite has reported to it."""
+        self.functions.time_ms = time_ms
+        self._refusal = None
+        self._ending_error = None
+        self._is_lent = True
+        try:
+            outcome = Outcome(code(self.db))
+        except Exception as error:
+            outcome = Outcome(error=error)
+        finally:
+            self._is_lent = False
+        while self._cursors:
+            if (cursor := self._cursors.pop()()) is not None:
+                cursor.close()
+        return outcome if self._ending_error is None else self._ended(outcome, self._ending_error)
+
+    def _ended(self, outcome: Outcome, error: Exception) -> Outcome:
+        if kind_of(error) != "deterministic":
+            raise error
+        return outcome if outcome.error is not None else Outcome(error=error)
+
+    def observe(self, method: Callable[..., Any], *args: Any, **keywords: Any) -> Any:
+        """Calls a method of a cursor for the application."""
+        if not self._is_lent:
+            if self.is_active:
+                raise RefusedSql("the database is available only until the handler returns; do not use threads")
+            return method(*args, **keywords)
+        if self._ending_error is not None:
+            raise RuntimeError("an earlier error has ended this request") from self._ending_error
+        try:
+            return method(*args, **keywords)
+        except (sqlite3.Error, MemoryError) as error:
+            reported = self._explain(error)
+        if kind_of(reported) != "deterministic" or not self.db.in_transaction:
+            self._ending_error = reported
+        raise reported
+
+    def _explain(self, error: Exception) -> Exception:
+        refusal = self._refusal
+        self._refusal = None
+        if result_code_of(error) == sqlite3.SQLITE_INTERRUPT and self.db.is_limited_by_steps:
+            return sqlite3.OperationalError("interrupted by the progress handler")
+        return error if refusal is None or kind_of(error) != "deterministic" else RefusedSql(refusal)
+
+    def track(self, cursor: sqlite3.Cursor) -> None:
+        self._cursors.add(weakref.ref(cursor, self._cursors.discard))
+
+    def _refuse(self, reason: str) -> NoReturn:
+        self._refusal = reason
+        raise RefusedSql(reason)
+
+    def _authorize(self, action: int, first: str | None, second: str | None, database: str | None, _: str | None) -> int:
+        refusal = refusal_of(action, first, second, database) if self._is_lent else None
+        if refusal is None:
+            return sqlite3.SQLITE_OK
+        self._refusal = refusal
+        return sqlite3.SQLITE_DENY
+
+    def close(self) -> None:
+        self.functions.close()
+        self.db.close()
+
+
+class _Cursor(sqlite3.Cursor):
+    connection: _Connection
+
+    def execute(self, sql: str, parameters: Any = (), /) -> Self:
+        guard = self.connection.guard
+        guard.observe(sqlite3.Cursor.execute, self, sql, parameters)
+        if self.description is not None:
+            guard.track(self)
+        return self
+
+    def executemany(self, sql: str, parameters: Any, /) -> Self:
+        self.connection.guard.observe(sqlite3.Cursor.executemany, self, sql, parameters)
+        return self
+
+    def executescript(self, script: str, /) -> Self:
+        self.connection.guard.observe(sqlite3.Cursor.executescript, self, script)
+        return self
+
+    def fetchone(self) -> Any:
+        return self.connection.guard.observe(sqlite3.Cursor.fetchone, self)
+
+    def fetchmany(self, *args: Any, **keywords: Any) -> Any:
+        return self.connection.guard.observe(sqlite3.Cursor.fetchmany, self, *args, **keywords)
+
+    def fetchall(self) -> Any:
+        return self.connection.guard.observe(sqlite3.Cursor.fetchall, self)
+
+    def __next__(self) -> Any:
+        return self.connection.guard.observe(sqlite3.Cursor.__next__, self)
+
+
+class _Connection(sqlite3.Connection):
+    guard: Guard
+    # Whether an interrupt comes from the application's progress handler, which like all its code is deterministic.
+    is_limited_by_steps = False
+
+    def cursor(self, factory: Any = None) -> Any:
+        if factory is not None:
+            raise RefusedSql("a cursor's class would hide errors from the adapter; set `row_factory` in `configure`")
+        return super().cursor(_Cursor)
+
+    def execute(self, sql: str, parameters: Any = (), /) -> sqlite3.Cursor:
+        return super().cursor(_Cursor).execute(sql, parameters)
+
+    def executemany(self, sql: str, parameters: Any, /) -> sqlite3.Cursor:
+        return super().cursor(_Cursor).executemany(sql, parameters)
+
+    def executescript(self, script: str, /) -> sqlite3.Cursor:
+        return super().cursor(_Cursor).executescript(script)
+
+    def commit(self) -> None:
+        raise RefusedSql(TRANSACTION)
+
+    def rollback(self) -> None:
+        raise RefusedSql(TRANSACTION)
+
+    def set_progress_handler(self, progress_handler: Callable[[], int | None] | None, /, n: int) -> None:
+        self.is_limited_by_steps = progress_handler is not None
+        super().set_progress_handler(progress_handler, n)
+
+    def interrupt(self) -> None:
+        self.is_limited_by_steps = False
+        super().interrupt()
+
+    def __enter__(self) -> Self:
+        """As in any other program, the block is atomic."""
+        self.execute("savepoint block")
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None, /
+    ) -> Literal[False]:
+        if not self.in_transaction:
+            return False
+        if error is not None:
+            self.execute("rollback to block")
+        self.execute("release block")
+        return False
