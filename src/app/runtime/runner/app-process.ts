@@ -17,6 +17,7 @@
  */
 import type { AppRead } from '../../../core/types/effect.js';
 import type { Entry, ReadTicket } from '../../../core/types/ids.js';
+import type { HandlerFailures } from '../../stream/handler-failures.js';
 import type { InvalidResponse } from '../../../core/types/invalid-response.js';
 import type { SaveResult } from '../../../snapshots/save-result.js';
 import { STOP_GRACE_MS } from '../../../process/supervised-process.js';
@@ -152,6 +153,7 @@ const SYSTEM: ProcessHost = {
 
 export interface AppProcessOptions {
   readonly command: CommandOptions;
+  readonly directory?: AppRunOptions['directory'];
   /** Replaces the default listener. */
   readonly openListener?: OpenAppListener;
   readonly source: AppSource;
@@ -213,6 +215,8 @@ export interface AppStatus {
   readonly last_end: string;
   /** Set if the previous run ended by itself. */
   readonly has_failed?: true;
+  /** Absent until a handler of the current run has failed. */
+  readonly handler_failures?: HandlerFailures;
 }
 
 export class AppProcess {
@@ -267,6 +271,7 @@ export class AppProcess {
       ...(stalled && { stalled_step: stalled.step }),
       last_end: this.#lastEnd,
       ...(this.#failedRuns > 0 && { has_failed: true }),
+      ...(app?.failures && { handler_failures: app.failures }),
     };
   }
 
@@ -384,6 +389,7 @@ export class AppProcess {
     const run = this.#host.startRun({
       subject: this.#consumer.subject,
       command,
+      directory: this.#options.directory,
       openListener,
       source,
       chooseState,
