@@ -52,14 +52,11 @@ def run_app(handle, later, save, load, database):
         print(deposit("ann 0"))
 `;
 
-describe('docs, the database of docs/guides/applications.md', () => {
+describe('docs, the database of docs/reference/applications.md', () => {
   const directory = useTempDirectory();
 
   itWith('python3')('stays intact when loading a snapshot is interrupted', () => {
-    const program = codeBlocks(readText('docs/guides/applications.md'), 'python').find((text) =>
-      text.includes('bank.db'),
-    );
-    writeFileSync(join(directory(), 'bank.py'), program ?? '');
+    writeFileSync(join(directory(), 'bank.py'), listing('python', 'database=Database('));
     writeFileSync(join(directory(), 'paxosd_client.py'), MOCK_SDK);
     const run = (mode: string): string => {
       const { stdout, stderr, signal } = spawnSync('python3', ['-B', 'bank.py', mode], {
@@ -76,11 +73,10 @@ describe('docs, the database of docs/guides/applications.md', () => {
   });
 });
 
-function listing(page: string, language: string, marker: string): string {
-  const found = codeBlocks(readText(`docs/${page}/applications.md`), language).find((text) =>
-    text.includes(marker),
-  );
-  if (found === undefined) throw new Error(`the ${page} have no listing with ${marker}`);
+function listing(language: string, marker: string): string {
+  const blocks = codeBlocks(readText('docs/reference/applications.md'), language);
+  const found = blocks.find((text) => text.includes(marker));
+  if (found === undefined) throw new Error(`the reference has no listing with ${marker}`);
   return found;
 }
 
@@ -112,7 +108,7 @@ describe('docs, the variants of that database', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const directory = useTempDirectory();
   const startApp = useRuns();
-  const bank = listing('guides', 'python', 'database=Database(');
+  const bank = listing('python', 'database=Database(');
 
   function start(interpreter: string, file: string, source: string): Promise<AppRun> {
     writeFileSync(join(directory(), file), source);
@@ -140,7 +136,7 @@ describe('docs, the variants of that database', function () {
   );
 
   itWith('python3')('gets its initial rows once, and is still new with them', async () => {
-    const source = substitute(bank, [/^run_app/m, `${listing('guides', 'python', 'store("new")')}\nrun_app`]);
+    const source = substitute(bank, [/^run_app/m, `${listing('python', 'store("new")')}\nrun_app`]);
     await (await start('python3', 'bank.py', source)).end();
     const app = await start('python3', 'bank.py', source);
     expect(app.resume).to.equal('new');
@@ -153,7 +149,7 @@ describe('docs, the variants of that database', function () {
   });
 
   it('is saved in the background by Node.js, without later changes', async () => {
-    const app = await start('node', 'bank.mjs', listing('reference', 'js', 'backup(view') + NODE_BANK);
+    const app = await start('node', 'bank.mjs', listing('js', 'backup(view') + NODE_BANK);
     await app.handle('ann');
     expect(await app.save(join(directory(), 'saved'))).to.equal('');
     expect(rowsOf('saved')).to.eql([['ann', 1]]);

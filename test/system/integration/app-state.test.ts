@@ -8,9 +8,10 @@ import { TEST_TIMEOUT_MS, useClusters } from '../../support/cluster-hooks.js';
 import { eventually, PROJECT } from '../../support/process.js';
 import { itUnless } from '../../support/skipping.js';
 
-/** Returns the program in docs/guides/applications.md that contains `text`. */
+/** Returns the first program in the guide or the reference that contains `text`. */
 function programWith(text: string): string {
-  const programs = codeBlocks(readText('docs/guides/applications.md'), 'python');
+  const pages = ['guides', 'reference'].map((part) => readText(`docs/${part}/applications.md`));
+  const programs = codeBlocks(pages.join('\n'), 'python');
   return programs.find((program) => program.includes(text)) ?? expect.fail(`no program has ${text}`);
 }
 
@@ -23,7 +24,7 @@ function linesOf(program: string): number {
   return program.split('\n').filter((line) => line.trim() !== '').length;
 }
 
-describe('integration: the applications of docs/guides/applications.md', function () {
+describe('integration: the applications of the manual', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
   const withPython = itUnless(PYTHON.missing);

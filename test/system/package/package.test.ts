@@ -213,8 +213,9 @@ describe('the package', () => {
     await mkdir(project);
     // The tutorial's examples are JavaScript, and it claims that they are valid TypeScript too.
     const tutorial = codeBlocks(readText('docs/guides/app-tutorial.md'), 'js');
-    const examples = [...codeBlocks(readText('docs/guides/applications.md'), 'ts'), ...tutorial];
-    expect(examples).to.have.length(3);
+    const library = codeBlocks(readText('clients/typescript/README.md'), 'ts').slice(0, 2);
+    const examples = [...codeBlocks(readText('docs/guides/applications.md'), 'ts'), ...library, ...tutorial];
+    expect(examples).to.have.length(6);
     await Promise.all(examples.map((text, i) => writeFile(join(project, `example-${i}.ts`), text)));
     const wrong = `import { Client } from 'paxosd/client';\nexport const no: number = new Client({ servers: '1' });\n`;
     await writeFile(join(project, 'wrong.ts'), wrong);

@@ -24,20 +24,21 @@ export interface PublishedApp {
 const FAILED_MIGRATION =
   'db.execute("update balances set amount = amount * 100"); db.commit(); import missing_library';
 
-function bankIn(page: string): string {
-  const program = codeBlocks(readText(page), 'python').find((text) => /bank\.db[^]*\nrun_app\(/.test(text));
-  if (program === undefined) throw new Error(`${page} has no program with a database`);
+function bankWith(option: string): string {
+  const blocks = codeBlocks(readText('docs/reference/applications.md'), 'python');
+  const program = blocks.find((text) => text.includes('\nrun_app(') && text.includes(option));
+  if (program === undefined) throw new Error(`the reference has no bank with ${option}`);
   return program;
 }
 
 /** The bank that stores tokens. */
 export function guideProgram(): string {
-  return bankIn('docs/guides/applications.md');
+  return bankWith('database=Database(');
 }
 
 /** The bank that passes `first`. */
 export function referenceProgram(): string {
-  return bankIn('docs/reference/applications.md');
+  return bankWith('first=');
 }
 
 /** The guide's bank with the `save` of the reference, which writes in the background. */
