@@ -566,9 +566,11 @@ export class Peers {
   /** Records a message from a peer. Returns whether it may be processed. */
   accepts(from: AgentIndex, message: PeerMessage): boolean {
     const { type } = message;
+    const is_first = !this.#last_received.has(from);
     this.#recordReceived(from, MESSAGE_NAMES[type] ?? '');
     // This may be the first message that reveals a basic member. The core must know that before it responds.
-    if (type === MessageType.Prepare && !isLeadershipCheck(message.entry)) this.#checkReleases();
+    if (is_first || (type === MessageType.Prepare && !isLeadershipCheck(message.entry)))
+      this.#checkReleases();
     if (this.#links.isExcluded(from) && claimsLeadership(message)) return false;
     const is_ahead =
       type === MessageType.Promise && message.committed > this.#options.state.learner.committed;

@@ -111,17 +111,9 @@ export class Outbox {
   private accepted(to: AgentIndex, requested: AcceptRequest, preceding = 0): Accepted {
     const { request, entry, round, value } = requested;
     const is_left_out =
-      !fitsDatagram(value) || (exceedsCharacters(value, MAX_VOTED_LENGTH) && this.#leavesOut(to));
+      !fitsDatagram(value) || (exceedsCharacters(value, MAX_VOTED_LENGTH) && !isOlder(this.agent, to));
     const voted = is_left_out ? '' : value;
     return { type: MessageType.Accepted, request: requestOf(request), entry, round, value: voted, preceding };
-  }
-
-  /**
-   * All members supported omitted values when the configuration was logged, but the leader may have been
-   * replaced by a basic member since.
-   */
-  #leavesOut(to: AgentIndex): boolean {
-    return this.agent.learner.configuration !== undefined && !isOlder(this.agent, to);
   }
 
   /** Sends the pending vote, if any. */

@@ -96,7 +96,7 @@ export const MAX_AGENTS = 31;
 /* The remaining constants bound memory and work. They may safely differ between agents. */
 
 /**
- * Once all members support it, an Accepted message omits a value of more characters than this. It cannot be
+ * An Accepted message omits a value of more characters than this, except to a basic member. It cannot be
  * lowered: the leaders of all releases since 0.2.0 ignore a vote that omits a shorter value.
  */
 export const MAX_VOTED_LENGTH = 2_730;

@@ -162,11 +162,12 @@ describe('core, large values (spec.md, "Large values")', () => {
       expect(one.message(1, prepare(0, 1)).sent(MessageType.Nack)[0]?.roundvalue.round).to.equal(-1);
     });
 
-    it('also omits medium-sized values from votes once all members support format 2', () => {
+    it('also omits medium-sized values from votes, except for a basic member', () => {
       const long = 'x'.repeat(MAX_VOTED_LENGTH + 1);
-      const one = new OneAgent(0).message(2, acceptRequest(0, 5, decree(long)));
+      const one = new OneAgent(0).step({ type: 'older', members: [agent(2)] });
+      one.message(2, acceptRequest(0, 5, decree(long)));
       expect(one.sent(MessageType.Accepted)).to.deep.equal([accepted(0, 5, decree(long))]);
-      one.state.learner.configuration = { cluster: 'a name', format: 2 };
+      one.step({ type: 'older', members: [] });
       one.message(2, acceptRequest(1, 5, decree(long)));
       expect(one.sent(MessageType.Accepted)).to.deep.equal([accepted(1, 5, decree(''), 1)]);
       one.message(2, acceptRequest(2, 5, decree(long.slice(1))));

@@ -32,7 +32,7 @@ describe('integration: the applications of the manual', function () {
   withPython(
     'the bank example applies each deposit once across a failover and an application restart',
     async () => {
-      const program = programWith('bank.db');
+      const program = programWith('database=Database(');
       const all = await cluster({
         nodes: 3,
         starting: [],
@@ -104,7 +104,7 @@ run_app(handle, first=int(open("next").read()) if os.path.exists("next") else 0)
     const env = { PYTHONPATH: `${PROJECT}clients/python` };
     const app = 'python3 -B bank.py';
     const all = await cluster({ nodes: 1, starting: [], app, env });
-    await writeFile(join(all.directory, 'bank.py'), programWith('bank.db'));
+    await writeFile(join(all.directory, 'bank.py'), programWith('database=Database('));
     await all.start();
     const deposit = async (): Promise<string> => (await all.client().request('ann 100')).value;
     await deposit();
@@ -154,7 +154,7 @@ with open("received", "ab") as file: file.write(node.recv(1000))`;
   withPython(
     'a standby of the bank example cannot overwrite the database of the active version',
     async () => {
-      const program = programWith('bank.db');
+      const program = programWith('database=Database(');
       const all = await cluster({ nodes: 3, starting: [], env: { PYTHONPATH: `${PROJECT}clients/python` } });
       const own = join(all.directory, 'own');
       await mkdir(own);

@@ -88,8 +88,8 @@ export function generateLinksPlan(seed: number): Plan {
   const writers = Math.min(random.pick([1, 4, 20, 100]), most_writers);
   const load = { writers, lengths, reads: random.pick([0, 0, 0.5]), ...(most === 2_000 && { filler: 'é' }) };
   const actions = seed % 3 === 0 ? generateFaults(random, nodes) : [];
-  const echoes_values = seed % 5 === 0 && most < MAX_VALUE_COST;
-  return { ...planOnLinks(seed, { ...links, echoes_values }, load, actions), nodes };
+  const lacks_configuration = seed % 5 === 0 && most < MAX_VALUE_COST;
+  return { ...planOnLinks(seed, { ...links, lacks_configuration }, load, actions), nodes };
 }
 
 function generateFaults(random: Random, nodes: number): TimedAction[] {

@@ -162,7 +162,7 @@ export class LinksChecker {
     let needed_bytes = (schedule.now_ms - WARM_UP_MS) * BACKGROUND_BYTES_PER_MS;
     for (let entry = Math.max(0, start.entries - open); entry < entries; entry++) {
       const value = textOf(checker.votes.chosen.get(entry)?.decree.value ?? '');
-      const is_echoed = value.length <= ECHOED_LENGTH || plan.links?.echoes_values === true;
+      const is_echoed = value.length <= ECHOED_LENGTH;
       needed_bytes += OVERHEAD_BYTES + Buffer.byteLength(value) * (is_echoed ? 2 : 1);
     }
     const copies = (sent_bytes - start.sent_bytes) / (needed_bytes * (plan.nodes - 1));

@@ -492,7 +492,7 @@ export class Incarnation implements Core {
         this.members?.lead();
         // With `--app`, a real leader logs a configuration entry that names the version.
         const { links } = this.#world.plan;
-        if (links !== undefined && links.echoes_values !== true) this.#large_values.open();
+        if (links !== undefined && links.lacks_configuration !== true) this.#large_values.open();
       },
       onStepDown: (reason) => this.#onStepDown(reason),
       onFollow: (leader) => {

@@ -164,8 +164,8 @@ export interface LinksPlan {
   readonly loss: number;
   /** A lost segment stalls its connection for a round trip and up to this time. */
   readonly stall_ms: number;
-  /** If set, the log has no configuration entry, as without `--app`, so every vote repeats its value. */
-  readonly echoes_values?: boolean;
+  /** If set, the log has no configuration entry, as without `--app`. */
+  readonly lacks_configuration?: boolean;
   /** If set, this member is killed after the load has run for its time. The far machine is never chosen. */
   readonly kills?: 'leader' | 'follower';
   /** If set, the leader receives no datagram after the load has run for its time, while its connections work. */
