@@ -47,6 +47,11 @@ const MISTAKES: readonly Mistake[] = [
     text: `looks like several patterns. ${ONE_EACH}; put a backslash before a comma or space that is part of a name`,
   },
   {
+    // The time of a failed match grows exponentially with their number.
+    syntax: /\*{3}|(?:\*[^*]*){13}/,
+    text: 'has too many wildcards. Use only * and **, with at most 12 asterisks in a pattern',
+  },
+  {
     syntax: /^\^|\\/,
     text:
       'has a backslash or "^" that is not supported. Separate names with /, ' +
