@@ -1,7 +1,8 @@
-/** Compares the two published ways in which an application stores its state in SQLite. */
+/** Compares the published ways in which an application stores its state in SQLite. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { substitute } from '../../test/support/patterns.js';
+import { PYTHON_BANK } from '../../test/system/procedures/databases/adapter-banks.js';
 import { guideProgram, referenceProgram } from '../../test/system/procedures/databases/applications.js';
 import type { LoadResult } from '../../tools/load/plan.js';
 import { closedLoop, errorSummary, measureLoad, type Context, type Measure } from '../context.js';
@@ -27,6 +28,8 @@ const RECIPES: Readonly<Record<string, () => string>> = {
     substitute(referenceProgram(), ['isolation_level=None)', `isolation_level=None)\n${WITHOUT_FLUSHES}`]),
   tokens: () => substitute(guideProgram(), [/ +request\.later\(.*\n/, ''], ['later=expire, ', '']),
   'tokens, and an alarm per write': guideProgram,
+  adapter: () => substitute(PYTHON_BANK, [/ +request\.later\(.*\n/, ''], [', later=expire', '']),
+  'adapter, and an alarm per write': () => PYTHON_BANK,
 };
 
 export const sqliteApp: Measure = {

@@ -1,152 +1,84 @@
-"""Statement-based replication of SQLite: each value is SQL, which every node executes on its own database
-file.
+"""Statement-based replication of SQLite: each value is SQL, which every node executes on its own database.
 
-The node decides when the database is committed, and a restarted process resumes from there. The response
-texts are replicated state and must not change.
+`SqliteApp` makes each value atomic and deterministic. This program adds the limits that SQL from clients needs.
 """
 
+import itertools
 import json
 import sqlite3
-import sys
-from collections.abc import Callable
-from contextlib import closing
 from typing import Any
 
-from deterministic import Connection, Refused
-from paxosd_client import MAX_VALUE_COST, AppError, AppRequest, Database, run_app, value_cost
+from paxosd_client import MAX_VALUE_COST, AppError, AppRequest, SqliteApp, value_cost
 
-OWN_TABLE = "paxosd_token"
+# A limit on SQLite's virtual machine steps, so that an endless statement fails at the same point on every node.
+MAX_STEPS = 10_000_000  # about a second
+STEPS_AT_A_TIME = MAX_STEPS // 10
 
-path = next((word for word in sys.argv[1:] if not word.startswith("-")), "store.db")
+# A cell that is too large to read would crash the application.
+MAX_CELL_BYTES = 16 * MAX_VALUE_COST
 
+TOO_LARGE = "it finds more than 1 MiB: ask for less"
 
-class Transaction:
-    """The transaction that stays open until the node requests a commit.
-
-    A statement of a client can make SQLite roll all of it back, as `insert or rollback` and an interrupted
-    write do. Its values are therefore retained, so that they can be executed again.
-    """
-
-    def __init__(self) -> None:
-        self.values: list[str] = []
-        self.stored = ""
-
-    def token(self) -> str:
-        row = db.execute("select token from paxosd_token").fetchone()
-        if row is not None:
-            return str(row[0])
-        # Only an empty database may return an empty token.
-        return "unknown" if db.execute("select 1 from sqlite_schema where name != ?", (OWN_TABLE,)).fetchone() else ""
-
-    def store(self, token: str) -> None:
-        if not db.in_transaction:
-            db.execute("begin immediate")
-        db.execute("replace into paxosd_token values (1, ?)", (token,))
-        self.stored = token
-
-    def commit(self) -> None:
-        db.execute("commit")
-        self.values.clear()
-
-    def undo_value(self) -> None:
-        """Returns to the state before the current value."""
-        if db.in_transaction:
-            db.execute("rollback to value")
-            db.execute("release value")
-            return
-        for value in self.values:
-            self.store(self.stored)  # also resets last_insert_rowid(), as it did before the first execution
-            execute(db, value)
-        self.store(self.stored)
+statement_numbers = itertools.count()
 
 
-def execute(on: Connection, value: str) -> str:
+def configure(db: sqlite3.Connection) -> None:
+    db.setlimit(sqlite3.SQLITE_LIMIT_LENGTH, MAX_CELL_BYTES)
+
+
+def execute(db: sqlite3.Connection, value: str, request: AppRequest) -> str:
     """Executes `SQL`, `["SQL", ARGUMENT, …]` or a list of those, and returns the results as JSON."""
     try:
         given: Any = json.loads(value) if value.lstrip().startswith("[") else [value]
         is_list = isinstance(given[0], list)
         statements = [(str(sql), args) for sql, *args in (given if is_list else [given])]
     except (ValueError, LookupError, TypeError, RecursionError):
-        raise Refused('say SQL, or ["SQL", ARGUMENT, ...], or a list of such') from None
-    found = on.guarded(statements)
+        raise AppError('say SQL, or ["SQL", ARGUMENT, ...], or a list of such') from None
+    budget = Budget()
+    db.set_progress_handler(budget.count_steps, STEPS_AT_A_TIME)
     try:
+        found = [run(db, sql, args, budget) for sql, args in statements]
         answer = json.dumps(found if is_list else found[0], ensure_ascii=False, allow_nan=False, default=bytes.hex)
-    except ValueError as error:
-        raise Refused(str(error)) from None  # infinity
+    except (sqlite3.Error, ValueError, OverflowError) as error:
+        # If the error depends on this node, as with a full disk, the adapter exits instead of responding.
+        raise AppError("it takes too long" if budget.steps >= MAX_STEPS else error) from None
+    finally:
+        db.set_progress_handler(None, 0)
     if value_cost(answer) > MAX_VALUE_COST:
-        raise Refused("it finds more than 1 MiB: ask for less")
+        raise AppError(TOO_LARGE)
     return answer
 
 
-def schema_version() -> int:
-    return int(db.execute("pragma schema_version").fetchone()[0])
+class Budget:
+    """The work and the memory that the statements of one value have used."""
+
+    steps = 0
+    size = 0
+
+    def count_steps(self) -> bool:
+        self.steps += STEPS_AT_A_TIME
+        return self.steps >= MAX_STEPS
 
 
-def may_fail_at_commit(version_before: int) -> bool:
-    """Deferred foreign keys and virtual tables report some errors only when the transaction is committed."""
-    found = db.execute("select 1 from sqlite_schema where sql like '%deferred%' or sql like 'create virtual%'")
-    return found.fetchone() is not None or schema_version() != version_before
+def run(db: sqlite3.Connection, sql: str, args: list[Any], budget: Budget) -> Any:
+    """Returns a statement's rows by column name, or its number of changes."""
+    # A cached statement would continue the step count of its earlier executions. The comment prevents its reuse.
+    cursor = db.execute(f"/* {next(statement_numbers)} */ {sql}", args)
+    if cursor.description is None:
+        return {"changes": max(0, cursor.rowcount)}
+    names = [column[0] for column in cursor.description]
+    size_of_names = len(json.dumps(names))
+    rows = []
+    for row in cursor:
+        rows.append(dict(zip(names, row, strict=True)))
+        budget.size += size_of_names + sum(len(cell) for cell in row if isinstance(cell, (str, bytes)))
+        if budget.size > MAX_VALUE_COST:
+            raise AppError(TOO_LARGE)
+    return rows
 
 
-def handle(value: str, request: AppRequest) -> str:
-    version = schema_version()
-    db.execute("savepoint value")
-    try:
-        answer = execute(db, value)
-        if may_fail_at_commit(version):
-            # This is safe, but the process must load a snapshot if it crashes before the node's next commit.
-            transaction.commit()
-        else:
-            db.execute("release value")
-            transaction.values.append(value)
-        return answer
-    except (Refused, sqlite3.IntegrityError) as error:
-        transaction.undo_value()
-        raise AppError(error) from None
-
-
-def read(value: str, request: AppRequest) -> str:
-    # Another connection would not see the open transaction.
-    db.execute("pragma query_only = on")
-    try:
-        return execute(db, value)
-    except Refused as error:
-        raise AppError(error) from None
-    finally:
-        db.execute("pragma query_only = off")
-
-
-def save(file_path: str) -> Callable[[], None]:
-    # The node has just requested a commit. This read transaction retains that state while later values change it.
-    view = sqlite3.connect(path, isolation_level=None, check_same_thread=False)
-    view.executescript("begin; select * from paxosd_token")
-
-    def write() -> None:
-        # The backup API preserves rowids, which "vacuum into" would change.
-        with closing(view), closing(sqlite3.connect(file_path)) as file:
-            view.backup(file)
-            # The copy inherits WAL mode, in which a later change would bypass the snapshot's checksum.
-            file.execute("pragma journal_mode = delete")
-
-    return write
-
-
-def load(file_path: str) -> None:
-    with closing(sqlite3.connect(file_path)) as file:
-        file.backup(db)
-    create_own_table()  # the snapshot may come from a version without it
-
-
-def create_own_table() -> None:
-    db.execute("create table if not exists paxosd_token (id integer primary key, token text)")
-
+# The clients create the tables.
+app = SqliteApp(migrations=[], handle=execute, read=execute, configure=configure)
 
 if __name__ == "__main__":
-    db = Connection(path, OWN_TABLE)
-    # Commits need no fsync, because transactions lost in a power failure are replayed from the log.
-    for pragma in ("busy_timeout = 5000", "journal_mode = wal", "synchronous = normal", "foreign_keys = on"):
-        db.execute("pragma " + pragma)
-    create_own_table()
-    transaction = Transaction()
-    database = Database(token=transaction.token, store=transaction.store, commit=transaction.commit)
-    run_app(handle, read=read, save=save, load=load, database=database)
+    app.run()

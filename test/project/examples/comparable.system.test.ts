@@ -110,7 +110,7 @@ describe('the snapshots of every published application are comparable', function
 
   itUnless(lacksPrograms('python3'))('examples/sqlite', () =>
     expectComparable(
-      () => ['python3', `${PROJECT}examples/sqlite/store.py`],
+      (cwd) => [`PAXOSD_APP_DIR=${cwd}`, 'python3', `${PROJECT}examples/sqlite/store.py`],
       (_, i) => [`create table if not exists t${i % 3} (n)`],
     ),
   );

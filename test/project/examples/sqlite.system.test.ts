@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { codeBlocks, readText } from '../docs/markdown.js';
@@ -18,8 +18,11 @@ describeUnless(lacksPrograms('python3'))('examples: the store on SQLite', functi
   this.timeout(TEST_TIMEOUT_MS);
   const directory = useTempDirectory();
   const startApp = useRuns();
-  const start = (file = 'store.db'): Promise<AppRun> =>
-    startApp('python3', 'examples/sqlite/store.py', join(directory(), file));
+  const start = (name = 'store'): Promise<AppRun> => {
+    const own = join(directory(), name);
+    mkdirSync(own, { recursive: true });
+    return startApp('env', `PAXOSD_APP_DIR=${own}`, 'python3', 'examples/sqlite/store.py');
+  };
 
   it('rejects nondeterministic, forbidden and invalid statements without changing the database', async () => {
     const store = await start();
@@ -27,25 +30,20 @@ describeUnless(lacksPrograms('python3'))('examples: the store on SQLite', functi
       'create table t (id integer primary key, at text default current_timestamp, n integer)',
     );
     const refused: (readonly [string | object, string])[] = [
-      ['select random()', "random isn't the same on every node"],
-      ['insert into t (n) values (1)', "current_timestamp isn't the same on every node"],
-      ["insert into t (at) values (datetime('now', '+1 day'))", 'datetime without a given time'],
-      ["select date('2026-01-01', 'localtime')", 'date without a given time, or in a time zone'],
-      ['select time()', 'time without a given time'],
-      ["attach 'other.db' as other", "ATTACH isn't possible here"],
-      ['begin', "TRANSACTION isn't possible here"],
-      ['pragma synchronous = off', "PRAGMA isn't possible here"],
-      ['analyze', "ANALYZE isn't possible here"],
-      ['analyze t', "ANALYZE isn't possible here"],
-      ['create temp table u (n)', "temporary tables aren't possible here"],
-      ['create table temp.u (n)', "temporary tables aren't possible here"],
-      ['create virtual table temp.u using fts5 (n)', "temporary tables aren't possible here"],
-      ['delete from paxosd_token', 'paxosd_token is not for guests'],
-      ['select * from sqlite_stmt', 'sqlite_stmt is not for guests'],
+      ['select random()', 'random() differs between nodes'],
+      ["select date('2026-01-01', 'localtime')", "the node's time zone"],
+      ["attach 'other.db' as other", 'not replicated'],
+      ['begin', 'cannot begin, commit or roll back'],
+      ['commit -- paxosd', 'cannot begin, commit or roll back'],
+      ['pragma synchronous = off', 'not replicated'],
+      ['analyze t', 'analyze can change the order of rows'],
+      ['create virtual table temp.u using fts5 (n)', 'a temporary table is lost'],
+      ['delete from paxosd', 'reserved'],
+      ['select * from sqlite_stmt', 'differ between nodes'],
       ['select zeroblob(1000000000)', 'too big'],
       [
         [['create virtual table f using fts5 (n)'], ['delete from f_data'], ["select * from f('a')"]],
-        'corruption found',
+        'may not be modified',
       ],
       [`${COUNTING} select i from n`, 'it finds more than 1 MiB'],
       ...(EVERY ? ([[`${COUNTING} select count(*) from n`, 'it takes too long']] as const) : []),
@@ -116,20 +114,24 @@ describeUnless(lacksPrograms('python3'))('examples: the store on SQLite', functi
     await store.handle('create table t (id integer primary key)');
     await store.commit();
     await store.handle('insert into t values (1), (2)');
+    if (EVERY) {
+      const endless = `${COUNTING} insert into t select count(*) from n`;
+      expect(await store.handle(endless)).to.equal('error: it takes too long');
+    }
     await store.handle('insert into t values (last_insert_rowid() + 10)');
     const ids = '[{"id": 1}, {"id": 2}, {"id": 11}]';
     expect(await store.handle('insert or rollback into t values (3), (1)')).to.include('UNIQUE constraint');
-    expect(await store.read('insert or rollback into t values (1)')).to.include('readonly');
+    expect(await store.read('insert or rollback into t values (1)')).to.include('UNIQUE constraint');
     expect(await store.read('select * from t')).to.equal(ids);
     await store.handle('create table child (parent references t deferrable initially deferred)');
-    expect(await store.handle('insert into child values (7)')).to.include('FOREIGN KEY constraint failed');
+    expect(await store.handle('insert into child values (7)')).to.equal('error: the handler failed');
     await store.commit();
     expect(await store.read('select * from t')).to.equal(ids);
     expect(await store.read('select * from child')).to.equal('[]');
   });
 
   it('rejects a stale fencing token, and preserves rowids in a snapshot', async () => {
-    const one = await start('one.db');
+    const one = await start('one');
     // The fencing statement from examples/lock/README.md.
     await one.handle('create table files (name text, content text, token integer)');
     await one.handle("insert into files values ('a', '', 0)");
@@ -142,12 +144,12 @@ describeUnless(lacksPrograms('python3'))('examples: the store on SQLite', functi
     expect(await one.save(join(directory(), 'saved'))).to.equal('');
     // With a WAL, a shell that stays open could change the snapshot without changing its checksum.
     expect(readFileSync(join(directory(), 'saved'))[18], 'the journal mode in the header').to.equal(1);
-    const other = await start('other.db');
+    const other = await start('other');
     expect(await other.load(join(directory(), 'saved'))).to.equal('');
     other.next = one.next;
     expect(await other.read('select missing')).to.equal('error: no such column: missing');
     expect(await other.read('select rowid as id, n from t')).to.equal('[{"id": 3, "n": 3}]');
-    expect(await other.read('delete from t')).to.equal('error: attempt to write a readonly database');
+    expect(await other.read('delete from t')).to.equal('error: the read handler failed');
     const add = [['insert into t values (?)', 4], ['select rowid as id, n from t']];
     expect(await other.handle(add)).to.equal('[{"changes": 1}, [{"id": 3, "n": 3}, {"id": 4, "n": 4}]]');
     expect(await one.handle(add)).to.equal('[{"changes": 1}, [{"id": 3, "n": 3}, {"id": 4, "n": 4}]]');

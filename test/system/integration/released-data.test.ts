@@ -204,7 +204,7 @@ describe('integration: other data of the releases (test/journal/released/README.
   it("opens the checkpoints of an application's database", async () => {
     const all = await cluster({ nodes: 0 });
     const node = await unpack(all, '1.1.0-checkpoints.tar.gz');
-    await start(node, ...storeFlags(PROJECT));
+    await start(node, ...storeFlags(PROJECT, 'test/system/integration/released-data/token_store.py'));
     const client = all.client();
     await client.request('insert into t values (3)');
     const { value } = await client.read('select group_concat(v) as found from t');

@@ -10,9 +10,9 @@ export function extract(name: string, directory: string): void {
   execFileSync('tar', ['-xzpf', archivePath(name), '-C', directory, '--no-same-owner']);
 }
 
-/** Runs `examples/sqlite` of a checkout, with its database in the node's working directory. */
-export function storeFlags(checkout: string): string[] {
+/** Runs a program with the SDK of a checkout, and with its database in the node's working directory. */
+export function storeFlags(checkout: string, program = 'examples/sqlite/store.py'): string[] {
   const sdk = `PYTHONPATH=${join(checkout, 'clients/python')}`;
-  const command = ['env', sdk, 'python3', join(checkout, 'examples/sqlite/store.py'), 'store.db'];
+  const command = ['env', sdk, 'python3', join(checkout, program), 'store.db'];
   return ['--app', joinWords(command), '--app-version', 'v1'];
 }

@@ -1,6 +1,7 @@
 /** The published applications that have their own database, each as a bank with one account. */
 import { codeBlocks, readText } from '../../../project/docs/markdown.js';
 import { firstGroup, substitute } from '../../../support/patterns.js';
+import { BROKEN_PYTHON } from './adapter-banks.js';
 
 /** A version of an application: its files by name. `app.py` is the program. */
 export type Files = Readonly<Record<string, string>>;
@@ -12,7 +13,10 @@ export interface PublishedApp {
   readonly with_fee: Files;
   /** A later version that multiplies the balance when it starts, and then fails. */
   readonly broken: Files;
+  /** The database in the working directory, unless the node's private directory has one. */
   readonly database: string;
+  /** Default: that of `BANK_CLUSTER`. */
+  readonly command?: string;
   /** The requests that create the account. */
   readonly setup: readonly string[];
   /** A request that deposits 10. */
@@ -63,15 +67,12 @@ export function bank(program = guideProgram()): PublishedApp {
 
 export function store(): PublishedApp {
   const program = readText('examples/sqlite/store.py');
-  const library = { 'deterministic.py': readText('examples/sqlite/deterministic.py') };
-  const fee = 'answer = execute(db, value.replace("+ 10", "+ 9"))';
+  const fee =
+    'given: Any = json.loads(value) if value.lstrip().startswith("[") else [value.replace("+ 10", "+ 9")]';
   return {
-    files: { ...library, 'app.py': program },
-    with_fee: { ...library, 'app.py': substitute(program, ['answer = execute(db, value)', fee]) },
-    broken: {
-      ...library,
-      'app.py': substitute(program, ['    run_app(', `    ${FAILED_MIGRATION}\n    run_app(`]),
-    },
+    files: { 'app.py': program },
+    with_fee: { 'app.py': substitute(program, [/given: Any = .*/, fee]) },
+    broken: { 'app.py': BROKEN_PYTHON },
     database: 'store.db',
     setup: ['create table balances (amount integer)', 'insert into balances values (0)'],
     deposit: 'update balances set amount = amount + 10 returning amount',

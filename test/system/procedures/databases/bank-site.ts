@@ -1,4 +1,4 @@
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import type { Client } from '../../../../clients/typescript/index.js';
@@ -18,8 +18,8 @@ export const BANK_CLUSTER: ClusterOptions = {
 };
 
 const READ_BALANCE = `
-import sqlite3, sys
-print(*sqlite3.connect(sys.argv[1]).execute("select amount from balances").fetchone())`;
+import pathlib, sqlite3, sys
+print(*sqlite3.connect(pathlib.Path(sys.argv[1]).as_uri() + "?mode=rw", uri=True).execute("select amount from balances").fetchone())`;
 
 const POLL = { poll_ms: 100 };
 
@@ -123,9 +123,14 @@ export class BankSite {
     await Promise.all([this.deposit(1, () => is_over), procedure().finally(() => (is_over = true))]);
   }
 
+  databaseOf(node: TestNode): string {
+    const of_adapter = join(node.directory, 'app-files/app.db');
+    return existsSync(of_adapter) ? of_adapter : join(this.directoryOf(node), this.app.database);
+  }
+
   /** The balance in a node's database; NaN if it cannot be read. */
   async storedBalance(node: TestNode): Promise<number> {
-    const path = join(this.directoryOf(node), this.app.database);
+    const path = this.databaseOf(node);
     const { stdout } = await runToEnd(['python3', '-c', READ_BALANCE, path]);
     return Number.parseInt(stdout, 10);
   }

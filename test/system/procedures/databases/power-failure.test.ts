@@ -16,6 +16,7 @@ import { substitute } from '../../../support/patterns.js';
 import { eventually, PROJECT } from '../../../support/process.js';
 import { itSlowUnless, lacksPrograms, lacksRoot } from '../../../support/skipping.js';
 import { useTempDirectory } from '../../../support/temp-directory.js';
+import { NODE_BANK, nodeAdapterBank, PYTHON_BANK, pythonAdapterBank } from './adapter-banks.js';
 import { backgroundProgram, bank } from './applications.js';
 import { BANK_CLUSTER, BankSite } from './bank-site.js';
 
@@ -37,9 +38,23 @@ const SQLITE = substitute(
   ],
 );
 
+const COUNT_ALARM = `"insert into balances values ('fired', 1) on conflict do update set amount = amount + 1"`;
+
+const PYTHON_ADAPTER = substitute(
+  PYTHON_BANK,
+  ['later(name, request.time_ms + 365 * 86_400_000)', 'later(str(request.entry), request.time_ms + 1500)'],
+  ['"delete from balances where name = ?", (name,)', COUNT_ALARM],
+);
+
+const NODE_ADAPTER = substitute(
+  NODE_BANK,
+  ['later(name, request.time_ms + 365 * 86_400_000)', 'later(String(request.entry), request.time_ms + 1500)'],
+  ['"delete from balances where name = ?").run(name)', `${COUNT_ALARM}).run()`],
+);
+
 const SQLITE_TOTALS = `
-import sqlite3
-db = sqlite3.connect("bank.db")
+import sqlite3, sys
+db = sqlite3.connect(sys.argv[1])
 assert db.execute("pragma integrity_check").fetchall() == [("ok",)]
 print(*(amount for (amount,) in db.execute("select amount from balances order by name")))`;
 
@@ -100,10 +115,14 @@ describe('applications whose commits the node chooses, through power failures', 
     await node.kill();
   }
 
-  /** `totals` prints the balance and the number of alarms in a database that is not in use. */
-  async function survive(command: string, totals: readonly [string, ...string[]]): Promise<void> {
+  /** `totals` prints the balance and the number of alarms in a database that is not in use, given its path. */
+  async function survive(
+    command: string,
+    totals: readonly [string, ...string[]],
+    app = bank(SQLITE),
+  ): Promise<void> {
     const flags = ['--app-on', 'all', '--app-version', '1', '--snapshot-log-bytes', '65536'];
-    const site = new BankSite(await cluster({ ...BANK_CLUSTER, app: command, flags }), bank(SQLITE));
+    const site = new BankSite(await cluster({ ...BANK_CLUSTER, app: command, flags }), app);
     for (const node of site.members) {
       site.install(node, site.app.files);
       volumes.set(node, [new Volume(node.directory), new Volume(site.directoryOf(node))]);
@@ -126,7 +145,10 @@ describe('applications whose commits the node chooses, through power failures', 
     await Promise.all(site.members.map((node) => site.stop(node)));
     for (const node of site.members) {
       const [file, ...args] = totals;
-      const found = execFileSync(file, args, { cwd: site.directoryOf(node), encoding: 'utf8' });
+      const found = execFileSync(file, [...args, site.databaseOf(node)], {
+        cwd: site.directoryOf(node),
+        encoding: 'utf8',
+      });
       expect(found.trim(), node.name).to.equal(`${site.balance} ${site.balance / 10}`);
     }
   }
@@ -134,6 +156,14 @@ describe('applications whose commits the node chooses, through power failures', 
   itSlowUnless(cannot_mount ?? lacksPrograms('python3'))(
     'SQLite applies each deposit and each alarm once',
     () => survive('python3 -B app.py', ['python3', '-c', SQLITE_TOTALS]),
+  );
+
+  itSlowUnless(cannot_mount ?? lacksPrograms('python3'))('the adapter in Python does the same', () =>
+    survive('python3 -B app.py', ['python3', '-c', SQLITE_TOTALS], pythonAdapterBank(PYTHON_ADAPTER)),
+  );
+
+  itSlowUnless(cannot_mount ?? lacksPrograms('python3'))('the adapter in TypeScript does the same', () =>
+    survive('node app.mjs', ['python3', '-c', SQLITE_TOTALS], nodeAdapterBank(NODE_ADAPTER)),
   );
 
   itSlowUnless(cannot_mount ?? lacksPrograms('go'))('bbolt applies each deposit and each alarm once', () => {

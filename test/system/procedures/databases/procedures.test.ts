@@ -11,6 +11,7 @@ import { eventually } from '../../../support/process.js';
 import { backUp, succeed } from '../../../support/restoring.js';
 import { itSlowUnless, itUnless, lacksPrograms } from '../../../support/skipping.js';
 import { untilCutover } from '../../../support/versions.js';
+import { adopting, nodeAdapterBank, pythonAdapterBank } from './adapter-banks.js';
 import { bank, referenceProgram, store, type PublishedApp } from './applications.js';
 import { BANK_CLUSTER, BankSite } from './bank-site.js';
 
@@ -180,7 +181,10 @@ describe('procedures with an application that has its own database', function ()
   const skip = lacksPrograms('python3');
 
   async function perform(procedure: Procedure, app: PublishedApp): Promise<void> {
-    const site = new BankSite(await cluster(BANK_CLUSTER), app);
+    const site = new BankSite(
+      await cluster({ ...BANK_CLUSTER, ...(app.command && { app: app.command }) }),
+      app,
+    );
     await site.open();
     await site.deposit();
     for (const node of site.members) {
@@ -195,10 +199,16 @@ describe('procedures with an application that has its own database', function ()
     perform(lifeCycle, bank()),
   );
 
+  itUnless(skip)('a bank with its own tokens adopts the SQLite adapter in a rolling upgrade', () =>
+    perform(upgrade, adopting(bank())),
+  );
+
   const applications = {
     "the guide's bank": bank,
     'the bank that passes first': () => bank(referenceProgram()),
     'examples/sqlite': store,
+    'the adapter in Python': pythonAdapterBank,
+    'the adapter in TypeScript': nodeAdapterBank,
   };
 
   for (const [name, app] of Object.entries(applications)) {

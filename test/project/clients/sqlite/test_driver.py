@@ -1,0 +1,115 @@
+"""The cases of test-driver.test.ts, and those of Python's connection."""
+
+import sqlite3
+import subprocess
+import sys
+import unittest
+
+from paxosd_client import AppError, SqliteApp, TestDriver
+
+START_MS = 1_000_000
+
+
+def order(db, value, request):
+    db.execute("insert into events values (?)", (f"order {value}",))
+    request.later(value, request.time_ms + 100)
+    request.call("pay", value, request.time_ms + 500)
+    if value == "bad":
+        raise AppError("no such product")
+    if value == "bug":
+        raise KeyError("a bug")
+    return "ok"
+
+
+def events(db, value, request):
+    return db.execute("select group_concat(text) from events").fetchone()[0]
+
+
+def record(db, value, request):
+    event = f"{value} {request.outcome or 'due'}{request.answer} {request.time_ms - START_MS}"
+    db.execute("insert into events values (?)", (event,))
+
+
+MIGRATIONS = ["create table events (text)", lambda db: db.execute("insert into events values ('open')")]
+ORDERS = SqliteApp(migrations=MIGRATIONS, handle=order, read=events, later=record)
+
+
+class DriverTest(unittest.TestCase):
+    def test_alarms_deadlines_and_outcomes(self):
+        with TestDriver(ORDERS, time_ms=START_MS) as driver:
+            self.assertEqual(driver.request("a"), "ok")
+            driver.advance(50)
+            driver.request("b")
+            driver.request("c")
+            self.assertEqual(driver.alarms[0], ("a", START_MS + 100))
+            self.assertEqual(driver.calls[0], ("pay", "a", START_MS + 500))
+            driver.finish(driver.calls[2], "refused", "!")
+            driver.finish("pay")
+            driver.advance(1000)
+            self.assertEqual(driver.time_ms, START_MS + 1050)
+            self.assertEqual(
+                driver.read(""),
+                "open,order a,order b,order c,c refused! 50,a done 50,a due 100,b due 150,c due 150,b unknown 550",
+            )
+            self.assertRaisesRegex(LookupError, "is not pending", driver.finish, "pay")
+
+    def test_failures_are_undone(self):
+        with TestDriver(ORDERS) as driver:
+            self.assertEqual(driver.request("bad"), "error: no such product")
+            self.assertRaisesRegex(KeyError, "a bug", driver.request, "bug")
+            self.assertEqual([driver.read(""), driver.alarms, driver.calls], ["open", [], []])
+
+    def test_application_without_a_database(self):
+        fired = []
+
+        def handle(value, request):
+            request.later("alarm", None if value == "cancel" else request.time_ms + int(value))
+            return value
+
+        driver = TestDriver(handle, later=lambda value, request: fired.append(value))
+        for value in ("10", "20", "cancel"):
+            self.assertEqual(driver.read(value), value)
+        driver.advance(100)
+        self.assertEqual(fired, [])
+        driver.request("-5")
+        self.assertEqual(fired, ["alarm"])
+        self.assertRaisesRegex(ValueError, "whole number", driver.advance, -1)
+
+
+class ConnectionTest(unittest.TestCase):
+    def test_with_block_is_a_savepoint(self):
+        def handle(db, value, request):
+            with db:
+                db.executescript("insert into t values (1)")
+            with self.assertRaises(sqlite3.IntegrityError), db:
+                db.executemany("insert into t values (?)", [(2,), (1,)])
+            self.assertRaisesRegex(sqlite3.Error, "cannot begin, commit or roll back", db.commit)
+            self.assertRaisesRegex(sqlite3.Error, "cannot begin, commit or roll back", db.rollback)
+            return str(db.cursor().execute("select id from t").fetchall())
+
+        with TestDriver(SqliteApp(migrations=["create table t (id integer primary key)"], handle=handle)) as driver:
+            self.assertEqual(driver.request(""), "[(1,)]")
+
+    def test_interrupt_is_never_a_response(self):
+        def handle(db, value, request):
+            db.create_function("stop", 0, db.interrupt)
+            try:
+                db.execute("with recursive n(i) as (select 1 union all select stop() from n) select count(*) from n")
+            except sqlite3.Error:
+                return "caught"
+
+        with TestDriver(SqliteApp(migrations=[], handle=handle)) as driver:
+            self.assertRaisesRegex(Exception, "cannot continue: interrupted", driver.request, "")
+
+    def test_asynchronous_handler_is_refused(self):
+        async def handle(db, value, request):
+            return ""
+
+        self.assertRaisesRegex(TypeError, "synchronous", SqliteApp, migrations=[], handle=handle)
+
+    def test_clients_need_no_sqlite(self):
+        subprocess.run([sys.executable, "-c", "import sys; sys.modules['sqlite3'] = None; import paxosd_client"], check=True)
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,59 @@
+/** What a node does for the SQLite adapter. `test/project/clients/sqlite` tests the adapters themselves. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
+import { expect } from 'chai';
+import { joinWords } from '../../../src/process/shell-words.js';
+import type { Problem } from '../../../src/server/monitoring/problem.js';
+import type { Step } from '../../project/clients/sqlite/probe.js';
+import { NODE_PROBE } from '../../project/clients/sqlite/probes.js';
+import { TEST_TIMEOUT_MS, useClusters } from '../../support/cluster-hooks.js';
+import type { TestNode } from '../../support/cluster.js';
+import { eventually } from '../../support/process.js';
+
+const APP = joinWords([...NODE_PROBE.command, JSON.stringify(['create table t (id integer primary key)'])]);
+const IDS = JSON.stringify({ sql: ['select id from t order by id'] });
+
+function insert(id: number, rest: Step = {}): string {
+  return JSON.stringify({ sql: [`insert into t values (${id})`], ...rest });
+}
+
+async function failedAction(node: TestNode): Promise<Problem | undefined> {
+  const { troubles = [] } = (await node.get('/cluster')).body as { troubles?: Problem[] };
+  return troubles.find(({ code }) => code === 'app-handler-failed');
+}
+
+describe('a node with the SQLite adapter', function () {
+  this.timeout(TEST_TIMEOUT_MS);
+  const cluster = useClusters();
+  const options = { nodes: 1, default_times: true, app: APP, flags: ['--app-version', '1'] };
+
+  it('logs and counts exceptions, and reports one that has no client', async () => {
+    const all = await cluster(options);
+    const node = await all.leader();
+    const client = all.client();
+    expect((await client.request(insert(1, { end: 'throw' }))).value).to.equal('error: the handler failed');
+    await eventually('the stack in the log', () => all.output.includes('a bug in process') || undefined);
+    expect(await failedAction(node)).to.equal(undefined);
+
+    await client.request(insert(2, { later: { end: 'throw' } }));
+    const { text } = await eventually('the problem', () => failedAction(node));
+    expect(text).to.match(/failed on the alarm or call result at entry \d+\./);
+    expect((await node.status())?.app).to.nested.include({ restarts: 0, 'handler_failures.count': 2 });
+    expect((await client.read(IDS)).value).to.equal('[[2]]');
+  });
+
+  it('rebuilds a database that another process has changed', async () => {
+    const all = await cluster(options);
+    const node = await all.leader();
+    const client = all.client();
+    await client.request(insert(1));
+    const path = join(node.directory, 'app-files/app.db');
+    // The application holds the write lock until its next commit.
+    using other = new DatabaseSync(path, { timeout: TEST_TIMEOUT_MS });
+    other.exec('insert into t values (9)');
+    await client.request(insert(2));
+    expect((await client.read(IDS)).value).to.equal('[[1],[2]]');
+    expect(existsSync(`${path}.damaged`)).to.equal(true);
+  });
+});
