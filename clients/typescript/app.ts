@@ -559,7 +559,7 @@ export async function runApp(handle: TimedHandler, options?: AnyOptions): Promis
   return exit(0);
 }
 
-function describe(error: unknown): string {
+export function describe(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   if (error.cause instanceof Error) return `${error.message}: ${error.cause.stack ?? error.cause.message}`;
   return error.cause === undefined ? error.message : `${error.message}: ${inspect(error.cause)}`;

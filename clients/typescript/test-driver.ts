@@ -3,7 +3,7 @@ import { apply, type AppHandler, type Application, type AppOptions } from './app
 import type { TimedHandler, TimedOptions } from './app.js';
 import { EMPTY_DATABASE, Transaction } from './database.js';
 import { decodeLine, encodeLine, isLoggable, MessageType, type Received } from './messages.js';
-import { BIND_IN_MEMORY, type SqliteApp } from './sqlite/app.js';
+import { BIND_IN_MEMORY, type BoundApp, type SqliteApp } from './sqlite/app.js';
 
 const DEFAULT_TIME_MS = Date.UTC(2030, 0, 1);
 
@@ -46,7 +46,7 @@ interface Response {
 export class TestDriver implements Disposable {
   readonly #application: Application;
   readonly #transaction: Transaction | undefined;
-  readonly #close: (() => void) | undefined;
+  readonly #store: BoundApp['store'] | undefined;
   /** The time of each alarm by its value, in the order of scheduling. */
   readonly #alarms = new Map<string, number>();
   readonly #calls = new Set<PendingCall>();
@@ -69,7 +69,7 @@ export class TestDriver implements Disposable {
     const bound = typeof app === 'function' ? { handle: app, options: given } : app[BIND_IN_MEMORY]();
     this.#application = { ...bound.options, handle: bound.handle, onFailure: rethrow };
     this.#transaction = bound.options.database && new Transaction(bound.options.database);
-    this.#close = 'close' in bound ? bound.close : undefined;
+    this.#store = 'store' in bound ? bound.store : undefined;
     this.#time_ms = time_ms;
   }
 
@@ -137,7 +137,7 @@ export class TestDriver implements Disposable {
 
   /** Closes the database of a `SqliteApp`. */
   close(): void {
-    this.#close?.();
+    this.#store?.close();
   }
 
   [Symbol.dispose](): void {

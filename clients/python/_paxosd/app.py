@@ -4,6 +4,7 @@ import hashlib
 import inspect
 import io
 import os
+import select
 import socket
 import ssl
 import sys
@@ -40,6 +41,9 @@ _MAX_BATCH_DELAY_S = 0.01
 # Time limit for the node to read the last responses of a failing application.
 _FINAL_FLUSH_TIMEOUT_S = 1.0
 
+# The interval at which an idle adapter looks for another process's write.
+_IDLE_CHECK_MS = 1000
+
 _READ_FAILED = "the read handler failed"
 
 # The token that stands for an empty database (spec.md, "Checkpoints").
@@ -70,6 +74,9 @@ class Database:
     commit: commits the transaction.
     """
 
+    # The SQLite adapter's periodic check.
+    _on_idle: Callable[[], None] | None = None
+
     def __init__(self, *, token: Callable[[], str], store: Callable[[str], Any], commit: Callable[[], Any]) -> None:
         self.token = token
         self.store = store
@@ -83,6 +90,7 @@ class Transaction:
         self._database = database
         self._stored: str | None = None  # None until the node has requested a commit
         self._follows_write = False
+        self.on_idle = database._on_idle
 
     def serve(self, message: Received, apply: Callable[[], bytes]) -> bytes:
         """Handles a commit, a write or a read, and returns the response."""
@@ -277,7 +285,10 @@ def _connect(node: Server, credentials: Credentials | None) -> socket.socket:
 def _serve_lines(connection: socket.socket, handlers: Handlers) -> None:
     rest = b""
     responses = _Responses(connection)
+    on_idle = None if handlers.transaction is None else handlers.transaction.on_idle
     while True:
+        if on_idle is not None:
+            _await_input(connection, on_idle)
         chunk = connection.recv(65_536)
         if not chunk:
             return
@@ -298,6 +309,15 @@ def _serve_lines(connection: socket.socket, handlers: Handlers) -> None:
         finally:
             # Also if a later value has failed.
             responses.flush()
+
+
+def _await_input(connection: socket.socket, on_idle: Callable[[], None]) -> None:
+    if isinstance(connection, ssl.SSLSocket) and connection.pending():
+        return
+    poller = select.poll()
+    poller.register(connection, select.POLLIN)
+    while not poller.poll(_IDLE_CHECK_MS):
+        on_idle()
 
 
 def _serve(message: Received, handlers: Handlers, responses: _Responses) -> bytes:

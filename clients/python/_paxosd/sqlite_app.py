@@ -89,6 +89,7 @@ class BoundApp:
         self.read = None if app._read is None else partial(store.read, partial(_respond, app._read))
         self.later = partial(store.write, app._later)
         self.database = Database(token=store.token, store=store.store, commit=store.commit)
+        self.database._on_idle = store.check
 
 
 def _without_later(db: Connection, value: str, request: AppRequest) -> NoReturn:

@@ -18,6 +18,13 @@ def default_path() -> str:
     return os.path.join(directory, "app.db")
 
 
+def inode_of(path: str) -> int | None:
+    try:
+        return os.stat(path).st_ino
+    except FileNotFoundError:
+        return None
+
+
 def remove_database(path: str) -> None:
     for suffix in _SUFFIXES:
         with suppress(FileNotFoundError):

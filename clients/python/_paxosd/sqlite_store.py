@@ -12,7 +12,7 @@ from .errors import AppError
 from .requests import AppRequest
 from .sqlite_connection import Configure, Guard, Outcome
 from .sqlite_errors import kind_of
-from .sqlite_files import create_draft, install_draft, remove_database, set_aside
+from .sqlite_files import create_draft, inode_of, install_draft, remove_database, set_aside
 from .sqlite_migrations import Migration, has_table, is_empty, migrate, require_migrated
 from .sqlite_transaction import ForeignWrite, Handler, OpenTransaction
 
@@ -32,6 +32,7 @@ class SqliteStore:
         # None until the node has loaded a snapshot, or has accepted the database as it is.
         self._transaction: OpenTransaction | None = None
         self._token: str | None = None
+        self._inode: int | None = None
 
     def token(self) -> str:
         """Only the first call reads the database, because `OpenTransaction` itself detects a rollback."""
@@ -66,6 +67,7 @@ class SqliteStore:
             guard = self._connect()
             require_migrated(guard, self._migrations)
             self._transaction = OpenTransaction(guard)
+            self._inode = inode_of(self._path)
         return self._transaction
 
     def store(self, token: str) -> None:
@@ -80,6 +82,21 @@ class SqliteStore:
             self._use().commit()
         except Exception as error:
             raise self._failure(error) from error
+
+    def check(self) -> None:
+        """Fails if another process has written to the database."""
+        if self._transaction is None:
+            return
+        try:
+            self._require_unchanged()
+        except Exception as error:
+            raise self._failure(error) from error
+
+    def _require_unchanged(self) -> None:
+        self._use().require_unchanged()
+        # The connection would not notice this, but a snapshot would be a copy of the other file.
+        if inode_of(self._path) != self._inode:
+            raise ForeignWrite("another process has removed or replaced it")
 
     def write(self, handler: Handler, value: str, request: AppRequest) -> Any:
         """Returns the handler's result, or undoes its changes and raises the error for the SDK."""
@@ -112,7 +129,7 @@ class SqliteStore:
         view = sqlite3.connect(self._path, autocommit=True, check_same_thread=False)
         try:
             view.executescript("begin; select count(*) from sqlite_schema")
-            self._use().require_unchanged()
+            self._require_unchanged()
         except Exception as error:
             view.close()
             if _is_untrusted(error):

@@ -1,6 +1,6 @@
 /** An application whose state is a SQLite database (docs/reference/sqlite-adapter.md). */
 import { HandlerFailure, LocalFailure } from '../app-failures.js';
-import { AppError, runApp, type TimedHandler, type TimedOptions } from '../app.js';
+import { AppError, describe, runApp, type TimedHandler, type TimedOptions } from '../app.js';
 import { isLoggable } from '../messages.js';
 import { PendingActions, type TimedRequest } from '../requests.js';
 import type { SqliteConnection } from './driver.js';
@@ -30,8 +30,11 @@ export interface SqliteAppOptions<Db extends SqliteConnection> {
 export interface BoundApp {
   readonly handle: TimedHandler;
   readonly options: TimedOptions;
-  readonly close: () => void;
+  readonly store: Pick<SqliteStore<SqliteConnection>, 'check' | 'close'>;
 }
+
+/** The interval at which the adapter looks for another process's write, even without requests. */
+const CHECK_INTERVAL_MS = 1000;
 
 /** The key of the method with which `TestDriver` obtains a database in memory. */
 export const BIND_IN_MEMORY = Symbol('bind in memory');
@@ -47,12 +50,23 @@ export class SqliteApp<Db extends SqliteConnection = SqliteConnection> {
 
   /** Serves the node that has started this process, and exits, like `runApp`. */
   run(): Promise<never> {
-    const { handle, options } = this.#bind();
+    const { handle, options, store } = this.#bind();
+    setInterval(() => checkOrExit(store), CHECK_INTERVAL_MS).unref();
     return runApp(handle, options);
   }
 
   [BIND_IN_MEMORY](): BoundApp {
     return this.#bind(IN_MEMORY);
+  }
+}
+
+/** Exits at once, so that no further request meets a database that has been set aside. */
+function checkOrExit(store: BoundApp['store']): void {
+  try {
+    store.check();
+  } catch (error) {
+    process.stderr.write(`${describe(error)}\n`);
+    process.exit(error instanceof LocalFailure ? error.exit_code : 1);
   }
 }
 
@@ -86,7 +100,7 @@ function bind<Db extends SqliteConnection>(app: SqliteAppOptions<Db>): BoundApp 
     later: atomic(store, 'write', later),
     ...(read && { read: atomic(store, 'read', responding(read)) }),
   };
-  return { handle: atomic(store, 'write', responding(handle)), options, close: () => store.close() };
+  return { handle: atomic(store, 'write', responding(handle)), options, store };
 }
 
 function withoutLater(): never {

@@ -13,6 +13,10 @@ export function defaultPath(): string {
   );
 }
 
+export function inodeOf(path: string): bigint | undefined {
+  return fs.statSync(path, { bigint: true, throwIfNoEntry: false })?.ino;
+}
+
 /** The main file goes first, because without its WAL it could seem valid and be corrupt. */
 export function removeDatabase(path: string): void {
   for (const suffix of ['', ...COMPANIONS]) fs.rmSync(path + suffix, { force: true });

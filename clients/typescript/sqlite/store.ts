@@ -5,7 +5,7 @@ import { EMPTY_DATABASE, type AppDatabase } from '../database.js';
 import { GuardedConnection, type Outcome } from './connection.js';
 import { copyPages, type SqliteConnection } from './driver.js';
 import { kindOf } from './errors.js';
-import { createDraft, defaultPath, installDraft, removeDatabase, setAside } from './files.js';
+import { createDraft, defaultPath, inodeOf, installDraft, removeDatabase, setAside } from './files.js';
 import { hasTable, migrate, requireMigrated, type Migration } from './migrations.js';
 import { ForeignWrite, OpenTransaction, type Invocation } from './transaction.js';
 
@@ -27,6 +27,7 @@ export class SqliteStore<Db extends SqliteConnection> implements AppDatabase, Ap
   /** Undefined until the node has loaded a snapshot, or has accepted the database as it is. */
   #transaction: OpenTransaction<Db> | undefined;
   #token: string | undefined;
+  #inode: bigint | undefined;
 
   constructor(options: StoreOptions<Db>) {
     this.#options = options;
@@ -68,6 +69,7 @@ export class SqliteStore<Db extends SqliteConnection> implements AppDatabase, Ap
     const connection = this.#connect();
     requireMigrated(connection, this.#options.migrations);
     this.#transaction = new OpenTransaction(connection);
+    this.#inode = inodeOf(this.#path);
     return this.#transaction;
   }
 
@@ -78,6 +80,17 @@ export class SqliteStore<Db extends SqliteConnection> implements AppDatabase, Ap
 
   commit(): void {
     this.#watch(() => this.#use().commit());
+  }
+
+  /** Throws if another process has written to the database. */
+  check(): void {
+    this.#watch(() => {
+      if (this.#transaction === undefined) return;
+      this.#transaction.requireUnchanged();
+      // The connection would not notice this, but a snapshot would be a copy of the other file.
+      if (inodeOf(this.#path) !== this.#inode)
+        throw new ForeignWrite('another process has removed or replaced it');
+    });
   }
 
   /** Returns the outcome of a handler, unless its error depends on this node. */
@@ -95,7 +108,7 @@ export class SqliteStore<Db extends SqliteConnection> implements AppDatabase, Ap
       view.close();
       throw kindOf(error) === 'damage' ? this.#discard(error) : error;
     }
-    this.#watch(() => this.#use().requireUnchanged());
+    this.check();
     return { written: this.#write(view, path) };
   }
 

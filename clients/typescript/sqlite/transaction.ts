@@ -133,8 +133,9 @@ export class OpenTransaction<Db extends SqliteConnection> {
       this.store(this.#token);
       this.#inspectSchema();
       const outcome = this.#connection.lend(time_ms, repeat);
-      if ('error' in outcome)
+      if ('error' in outcome) {
         throw new Error('a request failed when it was repeated', { cause: outcome.error });
+      }
     }
   }
 

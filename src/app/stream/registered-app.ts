@@ -298,8 +298,9 @@ export class RegisteredApp {
     const { entry, value } = message;
     this.files.noteResponse(entry);
     this.#forgetInvalid(entry);
-    if (message.failed === true)
+    if (message.failed === true) {
       this.#failures = withFailure(this.#failures, message, message.request.id === 0);
+    }
     const actions_digest = this.#actionsDigest(message);
     if (fitsLog(value)) callbacks.onAnswer(entry, value, actions_digest);
     else this.#answerTooLarge(entry);

@@ -170,6 +170,11 @@ export class AppRun {
     return this.#exchange({ entry: this.next, load: path });
   }
 
+  /** Waits until the application exits by itself. */
+  exited(): Promise<unknown> {
+    return this.#program.ended();
+  }
+
   /** Closes the connection, as a stopping node does. */
   async end(): Promise<{ code: number | null; stderr: string }> {
     this.#connection.drop();

@@ -236,6 +236,7 @@ function testDamage({ start, path }: Site): void {
       (run: AppRun) => run.handle(IDS),
       (run: AppRun) => run.read(IDS),
       (run: AppRun) => run.save(path('saved')),
+      (run: AppRun) => run.exited().then(() => 'none'),
     ];
     for (const use of uses) {
       const run = await start();
@@ -249,6 +250,15 @@ function testDamage({ start, path }: Site): void {
       expect(await expectExit(run, use(run), DAMAGED_EXIT_CODE)).to.include('another process has written');
       expect(fs.existsSync(path('one/app.db.damaged'))).to.equal(true);
     }
+  });
+
+  it('does not save an empty snapshot after its file has been deleted', async () => {
+    const run = await start();
+    await run.handle(insert(2));
+    for (const suffix of ['', '-wal', '-shm']) fs.rmSync(path(`one/app.db${suffix}`), { force: true });
+    expect(await expectExit(run, run.save(path('saved')), DAMAGED_EXIT_CODE)).to.include(
+      'removed or replaced',
+    );
   });
 
   it('has the node rebuild a database with a damaged page, even if the handler catches the error', async () => {

@@ -129,7 +129,7 @@ async function restoreContinuousBackup(site: BankSite): Promise<void> {
   await Promise.all(site.members.map((node) => site.stop(node)));
   const { balance } = site;
   // These deposits miss the backup.
-  for (const node of site.members) node.own_flags = [];
+  for (const node of site.members) node.own_flags = ['--backup-off'];
   await Promise.all(site.members.map((node) => site.start(node)));
   await site.deposit(20);
   await site.expectEqualDatabases();
