@@ -285,11 +285,9 @@ def _connect(node: Server, credentials: Credentials | None) -> socket.socket:
 def _serve_lines(connection: socket.socket, handlers: Handlers) -> None:
     rest = b""
     responses = _Responses(connection)
-    on_idle = None if handlers.transaction is None else handlers.transaction.on_idle
+    receive = _receiver(connection, None if handlers.transaction is None else handlers.transaction.on_idle)
     while True:
-        if on_idle is not None:
-            _await_input(connection, on_idle)
-        chunk = connection.recv(65_536)
+        chunk = receive()
         if not chunk:
             return
         *lines, rest = (rest + chunk).split(b"\n") if b"\n" in chunk else [rest + chunk]
@@ -311,13 +309,21 @@ def _serve_lines(connection: socket.socket, handlers: Handlers) -> None:
             responses.flush()
 
 
-def _await_input(connection: socket.socket, on_idle: Callable[[], None]) -> None:
-    if isinstance(connection, ssl.SSLSocket) and connection.pending():
-        return
+def _receiver(connection: socket.socket, on_idle: Callable[[], None] | None) -> Callable[[], bytes]:
+    """Returns a function that waits for the next chunk, and meanwhile calls `on_idle` periodically."""
+    receive = partial(connection.recv, 65_536)
+    # Only an external application uses TLS, and that has no `Database`.
+    if on_idle is None or isinstance(connection, ssl.SSLSocket):
+        return receive
     poller = select.poll()
     poller.register(connection, select.POLLIN)
-    while not poller.poll(_IDLE_CHECK_MS):
-        on_idle()
+
+    def receive_when_ready() -> bytes:
+        while not poller.poll(_IDLE_CHECK_MS):
+            on_idle()
+        return receive()
+
+    return receive_when_ready
 
 
 def _serve(message: Received, handlers: Handlers, responses: _Responses) -> bytes:

@@ -17,6 +17,7 @@ lazy from sqlite3 import Connection
 
 lazy from .sqlite_migrations import Migration
 lazy from .sqlite_store import SqliteStore
+lazy from .sqlite_transaction import OpenTransaction
 
 type SqliteHandler[Result] = Callable[[Connection, str, AppRequest], Result]
 
@@ -85,9 +86,9 @@ class BoundApp:
 
     def __init__(self, app: SqliteApp, path: str | None) -> None:
         self.store = store = SqliteStore(path, app._migrations, app._configure)
-        self.handle = partial(store.write, partial(_respond, app._handle))
-        self.read = None if app._read is None else partial(store.read, partial(_respond, app._read))
-        self.later = partial(store.write, app._later)
+        self.handle = partial(store.execute, OpenTransaction.write, partial(_respond, app._handle))
+        self.read = None if app._read is None else partial(store.execute, OpenTransaction.read, partial(_respond, app._read))
+        self.later = partial(store.execute, OpenTransaction.write, app._later)
         self.database = Database(token=store.token, store=store.store, commit=store.commit)
         self.database._on_idle = store.check
 

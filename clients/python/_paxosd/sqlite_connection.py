@@ -5,8 +5,9 @@ the handler catches it.
 import sqlite3
 import weakref
 from collections.abc import Callable
+from functools import partial
 from types import TracebackType
-from typing import Any, Literal, NamedTuple, NoReturn, Self
+from typing import Any, Literal, NoReturn, Self
 
 from .sqlite_errors import RefusedSql, kind_of, result_code_of
 from .sqlite_functions import SqlFunctions
@@ -18,14 +19,14 @@ _BUSY_TIMEOUT_S = 2.0
 # The authorizer does not see a cached statement again, so the adapter's own must differ from any handler's.
 _OWN_STATEMENT = " -- paxosd"
 
+_create_cursor = sqlite3.Connection.cursor
+_execute = sqlite3.Cursor.execute
+
 type Configure = Callable[[sqlite3.Connection], object]
 
 
-class Outcome(NamedTuple):
-    """How the application's code has ended. Unless it has an `error`, it has returned `value`."""
-
-    value: Any = None
-    error: Exception | None = None
+# How the application's code has ended: its result, or else its exception.
+type Outcome = tuple[Any, Exception | None]
 
 
 class Guard:
@@ -39,8 +40,10 @@ class Guard:
         self._ending_error: Exception | None = None
         # A cursor whose rows were not all read would keep its statement running, and so prevent a commit.
         self._cursors: set[weakref.ref[sqlite3.Cursor]] = set()
-        # While this is false, the connection behaves like any other.
-        self.is_active = False
+        # Set when a statement that may change the schema is compiled. SQLite repeats that after every change.
+        self.has_compiled_ddl = False
+        # Whether the application may execute statements, as it may in `configure`.
+        self.is_usable = True
         self.db = db = _Connection(path, timeout=_BUSY_TIMEOUT_S, autocommit=True)
         db.guard = self
         self._own = sqlite3.Cursor(db)
@@ -51,11 +54,15 @@ class Guard:
             configure(db)
         self.functions = SqlFunctions(db, self._refuse)
         db.set_authorizer(self._authorize)
-        self.is_active = True
+        self.is_usable = False
 
     def run(self, sql: str, *parameters: object) -> None:
         """Executes one of the adapter's own statements."""
         self._own.execute(sql + _OWN_STATEMENT, parameters)
+
+    def prepared(self, sql: str) -> Callable[..., object]:
+        """Returns a function that executes one of the adapter's own statements, at less cost than `run`."""
+        return partial(self._own.execute, sql + _OWN_STATEMENT)
 
     def values(self, sql: str) -> list[Any]:
         """Returns the first column of each row."""
@@ -66,18 +73,20 @@ class Guard:
         rows = self._own.execute(sql + _OWN_STATEMENT).fetchall()
         return rows[0][0] if rows else None
 
-    def lend(self, time_ms: int, code: Callable[[sqlite3.Connection], object]) -> Outcome:
+    def lend(self, time_ms: int, code: Callable[..., object], *args: object) -> Outcome:
         """Calls the application's code within a transaction. Raises any local error that SQLite has reported to it."""
         self.functions.time_ms = time_ms
         self._refusal = None
         self._ending_error = None
         self._is_lent = True
+        self.is_usable = True
         try:
-            outcome = Outcome(code(self.db))
+            outcome: Outcome = (code(self.db, *args), None)
         except Exception as error:
-            outcome = Outcome(error=error)
+            outcome = (None, error)
         finally:
             self._is_lent = False
+            self.is_usable = False
         while self._cursors:
             if (cursor := self._cursors.pop()()) is not None:
                 cursor.close()
@@ -86,23 +95,30 @@ class Guard:
     def _ended(self, outcome: Outcome, error: Exception) -> Outcome:
         if kind_of(error) != "deterministic":
             raise error
-        return outcome if outcome.error is not None else Outcome(error=error)
+        return outcome if outcome[1] is not None else (None, error)
 
-    def observe(self, method: Callable[..., Any], *args: Any, **keywords: Any) -> Any:
+    def observe(self, method: Callable[..., Any], *args: Any) -> Any:
         """Calls a method of a cursor for the application."""
-        if not self._is_lent:
-            if self.is_active:
-                raise RefusedSql("the database is available only until the handler returns; do not use threads")
-            return method(*args, **keywords)
-        if self._ending_error is not None:
-            raise RuntimeError("an earlier error has ended this request") from self._ending_error
+        if not self.is_usable:
+            self.refuse_use()
         try:
-            return method(*args, **keywords)
+            return method(*args)
         except (sqlite3.Error, MemoryError) as error:
-            reported = self._explain(error)
-        if kind_of(reported) != "deterministic" or not self.db.in_transaction:
-            self._ending_error = reported
+            reported = self.note(error)
         raise reported
+
+    def refuse_use(self) -> NoReturn:
+        if not self._is_lent:
+            raise RefusedSql("the database is available only until the handler returns; do not use threads")
+        raise RuntimeError("an earlier error has ended this request") from self._ending_error
+
+    def note(self, error: Exception) -> Exception:
+        """Records an error of SQLite, and returns the one that the application receives."""
+        reported = self._explain(error)
+        if self._is_lent and (kind_of(reported) != "deterministic" or not self.db.in_transaction):
+            self._ending_error = reported
+            self.is_usable = False
+        return reported
 
     def _explain(self, error: Exception) -> Exception:
         refusal = self._refusal
@@ -119,6 +135,8 @@ class Guard:
         raise RefusedSql(reason)
 
     def _authorize(self, action: int, first: str | None, second: str | None, database: str | None, _: str | None) -> int:
+        if first == "sqlite_master" and action != sqlite3.SQLITE_READ:
+            self.has_compiled_ddl = True
         refusal = refusal_of(action, first, second, database) if self._is_lent else None
         if refusal is None:
             return sqlite3.SQLITE_OK
@@ -151,8 +169,8 @@ class _Cursor(sqlite3.Cursor):
     def fetchone(self) -> Any:
         return self.connection.guard.observe(sqlite3.Cursor.fetchone, self)
 
-    def fetchmany(self, *args: Any, **keywords: Any) -> Any:
-        return self.connection.guard.observe(sqlite3.Cursor.fetchmany, self, *args, **keywords)
+    def fetchmany(self, size: int | None = None) -> Any:
+        return self.connection.guard.observe(sqlite3.Cursor.fetchmany, self, self.arraysize if size is None else size)
 
     def fetchall(self) -> Any:
         return self.connection.guard.observe(sqlite3.Cursor.fetchall, self)
@@ -172,7 +190,18 @@ class _Connection(sqlite3.Connection):
         return super().cursor(_Cursor)
 
     def execute(self, sql: str, parameters: Any = (), /) -> sqlite3.Cursor:
-        return super().cursor(_Cursor).execute(sql, parameters)
+        """Like `_Cursor.execute`, without its two further calls, because every request comes here."""
+        guard = self.guard
+        if not guard.is_usable:
+            guard.refuse_use()
+        cursor = _create_cursor(self, _Cursor)
+        try:
+            _execute(cursor, sql, parameters)
+        except (sqlite3.Error, MemoryError) as error:
+            raise guard.note(error) from None
+        if cursor.description is not None:
+            guard.track(cursor)
+        return cursor
 
     def executemany(self, sql: str, parameters: Any, /) -> sqlite3.Cursor:
         return super().cursor(_Cursor).executemany(sql, parameters)

@@ -81,7 +81,7 @@ def _create_tables(guard: Guard, migrations: Sequence[Migration]) -> None:
 
 
 def _apply(guard: Guard, migration: Migration, number: int) -> None:
-    error = guard.lend(0, lambda db: db.executescript(migration) if isinstance(migration, str) else migration(db)).error
+    _, error = guard.lend(0, lambda db: db.executescript(migration) if isinstance(migration, str) else migration(db))
     if error is not None:
         raise RuntimeError(f"migration {number} failed: {error}") from error
     _record(guard, migration, number)

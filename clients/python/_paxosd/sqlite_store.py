@@ -19,6 +19,9 @@ from .sqlite_transaction import ForeignWrite, Handler, OpenTransaction
 # A token that names no checkpoint, so that the node loads a snapshot.
 _UNKNOWN_TOKEN = "unknown"
 
+# `OpenTransaction.write` or `OpenTransaction.read`.
+type Method = Callable[[OpenTransaction, Handler, str, AppRequest], Outcome]
+
 
 class SqliteStore:
     """`path` is None for a test's database in memory."""
@@ -72,7 +75,7 @@ class SqliteStore:
 
     def store(self, token: str) -> None:
         try:
-            self._use().store(token)
+            (self._transaction or self._use()).store(token)
         except Exception as error:
             raise self._failure(error) from error
         self._token = token
@@ -98,22 +101,10 @@ class SqliteStore:
         if inode_of(self._path) != self._inode:
             raise ForeignWrite("another process has removed or replaced it")
 
-    def write(self, handler: Handler, value: str, request: AppRequest) -> Any:
+    def execute(self, method: Method, handler: Handler, value: str, request: AppRequest) -> Any:
         """Returns the handler's result, or undoes its changes and raises the error for the SDK."""
-        return self._execute(OpenTransaction.write, handler, value, request)
-
-    def read(self, handler: Handler, value: str, request: AppRequest) -> Any:
-        return self._execute(OpenTransaction.read, handler, value, request)
-
-    def _execute(
-        self,
-        method: Callable[[OpenTransaction, Handler, str, AppRequest], Outcome],
-        handler: Handler,
-        value: str,
-        request: AppRequest,
-    ) -> Any:
         try:
-            result, error = method(self._use(), handler, value, request)
+            result, error = method(self._transaction or self._use(), handler, value, request)
         except Exception as failure:
             raise self._failure(failure) from failure
         if error is None:

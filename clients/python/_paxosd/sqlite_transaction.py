@@ -35,6 +35,9 @@ class OpenTransaction:
     def __init__(self, guard: Guard) -> None:
         self._guard = guard
         self._data_version = guard.value("pragma data_version")
+        self._replace_token = guard.prepared("replace into paxosd values (1, ?)")
+        self._savepoint = guard.prepared("savepoint paxosd")
+        self._release = guard.prepared("release paxosd")
         self._token = ""
         # The writes since the last commit. `insert or rollback` undoes them all, and they are then repeated.
         self._writes: list[tuple[Handler, str, AppRequest]] = []
@@ -47,7 +50,7 @@ class OpenTransaction:
         """Also resets `last_insert_rowid()` and `changes()`, which would otherwise reveal a restart."""
         if not self._guard.db.in_transaction:
             self._begin()
-        self._guard.run("replace into paxosd values (1, ?)", token)
+        self._replace_token((token,))
         self._token = token
 
     def _begin(self) -> None:
@@ -72,23 +75,21 @@ class OpenTransaction:
 
     def write(self, handler: Handler, value: str, request: AppRequest) -> Outcome:
         """Executes a write, an alarm or a call's result. `store` must precede it."""
-        self._guard.run("savepoint paxosd")
-        outcome = self._lend(handler, value, request)
-        error = outcome.error if outcome.error is not None else self._retain(handler, value, request)
+        self._savepoint()
+        result, error = self._guard.lend(request.time_ms, handler, value, request)
         if error is None:
-            return outcome
-        self._undo()
-        return Outcome(error=error)
-
-    def _lend(self, handler: Handler, value: str, request: AppRequest) -> Outcome:
-        return self._guard.lend(request.time_ms, lambda db: handler(db, value, request))
+            error = self._retain(handler, value, request)
+        if error is not None:
+            self._undo()
+        return result, error
 
     def _retain(self, handler: Handler, value: str, request: AppRequest) -> Exception | None:
         """Returns the error if the write violates a deferred foreign key, which only a commit reveals."""
-        self._inspect_schema()
+        if self._guard.has_compiled_ddl:
+            self._inspect_schema()
         self._retained_bytes += 2 * (len(value) + len(request.answer)) + _WRITE_OVERHEAD_BYTES
         if not self._has_deferred_keys and self._retained_bytes < _MAX_RETAINED_BYTES:
-            self._guard.run("release paxosd")
+            self._release()
             self._writes.append((handler, value, request))
             return None
         try:
@@ -100,20 +101,20 @@ class OpenTransaction:
     def read(self, handler: Handler, value: str, request: AppRequest) -> Outcome:
         """Executes a read. `pragma query_only` would make SQLite compile every statement again."""
         guard = self._guard
-        guard.run("savepoint paxosd")
+        self._savepoint()
         self.require_unchanged()
         changes = guard.db.total_changes
-        outcome = self._lend(handler, value, request)
+        result, error = guard.lend(request.time_ms, handler, value, request)
         has_written = guard.db.total_changes != changes or guard.value("pragma schema_version") != self._schema_version
         self._undo()
-        if has_written and outcome.error is None:
-            return Outcome(error=RuntimeError("a read cannot change the database; send the value as a write"))
-        return outcome
+        if has_written and error is None:
+            error = RuntimeError("a read cannot change the database; send the value as a write")
+        return result, error
 
     def _undo(self) -> None:
         if self._guard.db.in_transaction:
             self._guard.run("rollback to paxosd")
-            self._guard.run("release paxosd")
+            self._release()
         else:
             self._repeat_writes()
         self._inspect_schema()
@@ -123,12 +124,13 @@ class OpenTransaction:
             self.store(self._token)
             self._inspect_schema()
             request._actions = PendingActions()  # the node already has them
-            error = self._lend(handler, value, request).error
+            _, error = self._guard.lend(request.time_ms, handler, value, request)
             request._actions = None
             if error is not None:
                 raise RuntimeError("a request failed when it was repeated") from error
 
     def _inspect_schema(self) -> None:
+        self._guard.has_compiled_ddl = False
         version = self._guard.value("pragma schema_version")
         if version == self._schema_version:
             return
