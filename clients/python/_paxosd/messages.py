@@ -26,6 +26,10 @@ def without_secrets(text: str) -> str:
     """Redacts tokens and keys in an error message, leaving only their prefix."""
     return re.sub(r"(px[kt]1)\.[\w.-]*", r"\1.…", text, flags=re.ASCII)
 
+# Creating these for each message would cost more than using them.
+_ENCODER = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"))
+_DECODER = json.JSONDecoder()
+
 
 def well_formed(text: str) -> str:
     """Joins surrogate pairs, so that equal texts compare equal."""
@@ -36,8 +40,10 @@ def to_json(value: Any) -> str:
     """Encodes compact JSON like JSON.stringify, escaping only quotes, backslashes, control characters and
     lone surrogates.
     """
-    text = well_formed(json.dumps(value, ensure_ascii=False, separators=(",", ":")))
-    return re.sub("[\ud800-\udfff]", lambda match: f"\\u{ord(match.group()):04x}", text)
+    text = _ENCODER.encode(value)
+    if text.isascii():
+        return text
+    return re.sub("[\ud800-\udfff]", lambda match: f"\\u{ord(match.group()):04x}", well_formed(text))
 
 
 def encode_line(message: dict[str, Any]) -> bytes:
@@ -119,7 +125,7 @@ def decode_line(line: bytes) -> list[Received]:
         text = line.decode("utf-8").strip(" \t\r\n")
         messages = []
         while text:
-            parsed, end = json.JSONDecoder().raw_decode(text)
+            parsed, end = _DECODER.raw_decode(text)
             messages.append(_flatten(parsed))
             text = text[end:].lstrip(" \t\r\n")
         return messages
