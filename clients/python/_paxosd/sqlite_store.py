@@ -12,12 +12,15 @@ from .errors import AppError
 from .requests import AppRequest
 from .sqlite_connection import Configure, Guard, Outcome
 from .sqlite_errors import kind_of
-from .sqlite_files import create_draft, install_draft, remove_database, set_aside
+from .sqlite_files import create_draft, inode_of, install_draft, remove_database, set_aside
 from .sqlite_migrations import Migration, has_table, is_empty, migrate, require_migrated
 from .sqlite_transaction import ForeignWrite, Handler, OpenTransaction
 
 # A token that names no checkpoint, so that the node loads a snapshot.
 _UNKNOWN_TOKEN = "unknown"
+
+# `OpenTransaction.write` or `OpenTransaction.read`.
+type Method = Callable[[OpenTransaction, Handler, str, AppRequest], Outcome]
 
 
 class SqliteStore:
@@ -32,6 +35,7 @@ class SqliteStore:
         # None until the node has loaded a snapshot, or has accepted the database as it is.
         self._transaction: OpenTransaction | None = None
         self._token: str | None = None
+        self._inode: int | None = None
 
     def token(self) -> str:
         """Only the first call reads the database, because `OpenTransaction` itself detects a rollback."""
@@ -66,11 +70,12 @@ class SqliteStore:
             guard = self._connect()
             require_migrated(guard, self._migrations)
             self._transaction = OpenTransaction(guard)
+            self._inode = inode_of(self._path)
         return self._transaction
 
     def store(self, token: str) -> None:
         try:
-            self._use().store(token)
+            (self._transaction or self._use()).store(token)
         except Exception as error:
             raise self._failure(error) from error
         self._token = token
@@ -81,22 +86,25 @@ class SqliteStore:
         except Exception as error:
             raise self._failure(error) from error
 
-    def write(self, handler: Handler, value: str, request: AppRequest) -> Any:
-        """Returns the handler's result, or undoes its changes and raises the error for the SDK."""
-        return self._execute(OpenTransaction.write, handler, value, request)
-
-    def read(self, handler: Handler, value: str, request: AppRequest) -> Any:
-        return self._execute(OpenTransaction.read, handler, value, request)
-
-    def _execute(
-        self,
-        method: Callable[[OpenTransaction, Handler, str, AppRequest], Outcome],
-        handler: Handler,
-        value: str,
-        request: AppRequest,
-    ) -> Any:
+    def check(self) -> None:
+        """Fails if another process has written to the database."""
+        if self._transaction is None:
+            return
         try:
-            result, error = method(self._use(), handler, value, request)
+            self._require_unchanged()
+        except Exception as error:
+            raise self._failure(error) from error
+
+    def _require_unchanged(self) -> None:
+        self._use().require_unchanged()
+        # The connection would not notice this, but a snapshot would be a copy of the other file.
+        if inode_of(self._path) != self._inode:
+            raise ForeignWrite("another process has removed or replaced it")
+
+    def execute(self, method: Method, handler: Handler, value: str, request: AppRequest) -> Any:
+        """Returns the handler's result, or undoes its changes and raises the error for the SDK."""
+        try:
+            result, error = method(self._transaction or self._use(), handler, value, request)
         except Exception as failure:
             raise self._failure(failure) from failure
         if error is None:
@@ -112,7 +120,7 @@ class SqliteStore:
         view = sqlite3.connect(self._path, autocommit=True, check_same_thread=False)
         try:
             view.executescript("begin; select count(*) from sqlite_schema")
-            self._use().require_unchanged()
+            self._require_unchanged()
         except Exception as error:
             view.close()
             if _is_untrusted(error):
