@@ -36,7 +36,7 @@ import { temporaryDirectory } from '../common/utilities.js';
 const MAX_LEAD_ENTRIES = 4096;
 
 /** The pause between the runs, in which a clock with a resolution of one second advances. */
-const CLOCK_STEP_MS = 1100;
+export const CLOCK_STEP_MS = 1100;
 
 /** The second run commits after every entry, unless that would take more flushes than this in one half. */
 const MAX_COMMITS = 1000;
@@ -152,7 +152,10 @@ export async function stateIn({
   if (least === 0) return undefined;
   const isUsable = (entry: Entry): boolean => entry >= least && !isObsolete(active_version, entry);
   const name = snapshots.find((one) => isUsable(entryOfName(one))) ?? snapshots.at(-1);
-  if (name === undefined) return undefined;
+  return name === undefined ? undefined : loadFileOf(directory, name);
+}
+
+export async function loadFileOf(directory: string, name: string): Promise<LoadFile> {
   const contents = await readNodePart(disk, nodePath(directory, name));
   if (typeof contents === 'string') throw new Error(`the snapshot ${name} is damaged: ${contents}`);
   const { time_ms, open } = contents.snapshot;

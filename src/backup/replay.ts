@@ -4,7 +4,7 @@
  * Every wait rejects once the process has failed.
  */
 import { randomUUID } from 'node:crypto';
-import { wasExecuted } from '../core/safety/learner.js';
+import { isMarkedSkipped, wasExecuted } from '../core/safety/learner.js';
 import { NO_REQUEST } from '../core/types/decree.js';
 import { clientId, entry as entryOf, type Entry } from '../core/types/ids.js';
 import { MessageType } from '../core/types/message.js';
@@ -299,6 +299,7 @@ export class Replay {
       first: () => learner.first,
       isExecuted: (entry) => wasExecuted(learner, entry),
       isRemembered: () => true,
+      isMarkedSkipped: (entry) => isMarkedSkipped(learner, entry),
       read: async (first, limit) => {
         const batch = await backup.read(first, limit);
         onRead?.(batch);

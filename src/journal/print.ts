@@ -212,7 +212,7 @@ function place(offset: number): string {
 /** Characters of a value shown in a description. The message after it contains the full value. */
 const VALUE_PREVIEW_LENGTH = 40;
 
-function describeDecree(decree: Decree): string {
+export function describeDecree(decree: Decree): string {
   if (isNoOp(decree)) return 'no-op';
   const configuration = configurationOf(decree);
   if (configuration !== undefined) return describeConfiguration(configuration);
@@ -260,6 +260,6 @@ function describeVersion({ version, from, void_from }: VersionChange): string {
 // oxlint-disable-next-line no-control-regex
 const CONTROL_CHARACTERS = /[\u0000-\u001f\u007f-\u009f\u200e\u200f\u2028-\u202e\u2066-\u2069]/g;
 
-function escapeControls(text: string): string {
+export function escapeControls(text: string): string {
   return text.replace(CONTROL_CHARACTERS, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }

@@ -6,20 +6,18 @@
  * durable, so a crash cannot leave an incomplete one. An existing file is not replaced.
  */
 import { randomUUID } from 'node:crypto';
-import { closeSync, fsyncSync, lstatSync, openSync, renameSync, rmSync } from 'node:fs';
+import { closeSync, fsyncSync, openSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { hasCode } from '../../common/errors.js';
 import { writeFullySync } from '../../common/file-io.js';
-import { KeepError } from '../../keep/common/errors.js';
 import type { Work } from '../../keep/common/work.js';
 import { committedBlocks } from '../../keep/sqlite/committed-state.js';
-import { tryLink } from '../../keep/store/copy.js';
 import { inodeOfDatabase, SUFFIXES } from '../../keep/legacy/database-layout.js';
 import type { Store } from '../../keep/store/store.js';
 import { extractFile, type ExtractOptions } from '../../keep/checkout/extract.js';
 import { toBytePath } from '../../keep/fs/paths.js';
 import { dropSuperJournal } from '../../keep/checkout/super-journals.js';
 import { verifiedChangesetDatabase } from '../../keep/legacy/changeset-inodes.js';
+import { flushAndClose, publish, requireAbsent } from '../publish-file.js';
 
 /**
  * `scratch` is a directory for temporary files. `target` and its journal are added to `published` when they
@@ -61,34 +59,5 @@ export function* extractDatabase(
   } finally {
     closeSync(fd);
     for (const path of [files.main, files.wal, draft, `${draft}-journal`]) rmSync(path, { force: true });
-  }
-}
-
-/** Prefers a hard link, which never replaces a file, to a rename. Some file systems have no hard links. */
-function publish(draft: string, target: string, published: string[]): void {
-  if (!tryLink(draft, target)) {
-    requireAbsent(target);
-    renameSync(draft, target);
-  }
-  published.push(target);
-  try {
-    flushAndClose(openSync(dirname(target), 'r'));
-  } catch (error) {
-    // A directory that is writable but not readable cannot be flushed.
-    if (!hasCode(error, 'EACCES')) throw error;
-  }
-}
-
-function requireAbsent(path: string): void {
-  if (lstatSync(path, { throwIfNoEntry: false }) !== undefined) {
-    throw new KeepError('exists', `cannot restore: ${path} exists. Choose another name, or move it away`);
-  }
-}
-
-function flushAndClose(fd: number): void {
-  try {
-    fsyncSync(fd);
-  } finally {
-    closeSync(fd);
   }
 }

@@ -73,6 +73,8 @@ export const OTHER_START_FLAGS = {
   keepShared: {},
   /** The parent owns the terminal and displays the node's progress. */
   reportProgress: {},
+  /** The parent merges the logs of all nodes. */
+  reportLog: {},
 } as const satisfies FlagTable;
 
 /** The flags that lay out the nodes of `paxosd cluster`. */
@@ -111,6 +113,19 @@ export const CLUSTER_FLAGS = {
   key: KEY_FLAG,
   restart: {
     help: 'restart failed nodes with exponential backoff; nodes stopped by Done stay stopped',
+    is_withheld: true,
+  },
+  watch: {
+    help: 'for development: restart when the files of --app change, show its output once, and check its determinism',
+    is_basic: true,
+    requires: ['--app'],
+    conflicts: ['appVersion', 'logFormat'],
+    is_withheld: true,
+  },
+  reset: {
+    help: "delete this cluster's data before it starts",
+    is_basic: true,
+    conflicts: ['keep'],
     is_withheld: true,
   },
 } as const satisfies FlagTable;

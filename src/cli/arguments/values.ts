@@ -84,3 +84,10 @@ export const timeout = wholeNumber(1, 24 * 3600 * 1000);
 export function webUrl(text: string): URL | undefined {
   return /^https?:\/\//i.test(text) && URL.canParse(text) ? new URL(text) : undefined;
 }
+
+/** Parses an entry number. Accepts thousands separators as displayed: 2,612. */
+export function entryNumber(text: string): number {
+  const digits = /^[0-9]{1,3}(,[0-9]{3})+$/.test(text) ? text.replaceAll(',', '') : text;
+  if (/^[0-9]{1,15}$/.test(digits)) return Number(digits);
+  throw new InvalidArgumentError('Expected an entry number, as shown by "paxosd members".');
+}

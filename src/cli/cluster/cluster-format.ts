@@ -47,6 +47,7 @@ export function nextSteps(
   plans: readonly NodePlan[],
   leader: { address: string; pid: number | undefined },
   { app, fronts = [] }: ClusterEndpoints = {},
+  restarts = false,
 ): string[] {
   const ports = plans.map(({ address }) => address.port);
   const http_ports = plans.map(({ http }) => http.port);
@@ -59,15 +60,17 @@ export function nextSteps(
           'Try in another terminal:',
         ];
   lines.push(`  ${commandLine([...ownCommand(), 'status', ...http_ports])}`);
-  if (leader.pid !== undefined && plans.length > 2) {
+  const is_kill_shown = leader.pid !== undefined && plans.length > 2;
+  if (is_kill_shown) {
     lines.push(
       `  kill -9 ${leader.pid}    # ` +
         `${front === undefined ? 'kill the leader' : 'kill the leader and the program'} to see a failover; ` +
-        'the restart command appears here',
+        (restarts ? 'it is restarted' : 'the restart command appears here'),
     );
   }
-  const [first] = plans;
-  if (first !== undefined) lines.push(`http://${formatAddress(first.http)}/ shows the cluster in a browser.`);
+  // The page must outlive the leader, to show the failover.
+  const shown = plans.find(({ address }) => !is_kill_shown || formatAddress(address) !== leader.address);
+  if (shown !== undefined) lines.push(`http://${formatAddress(shown.http)}/ shows the cluster in a browser.`);
   return [...lines, 'Ctrl-C stops all nodes.'];
 }
 

@@ -74,6 +74,17 @@ export async function findDirectories(dataDir: string, plans: readonly NodePlan[
   return false;
 }
 
+/** Returns the nodes whose directories exist. Rejects if one belongs to another cluster. */
+export async function existingMembers(dataDir: string, plans: readonly NodePlan[]): Promise<NodePlan[]> {
+  const members: NodePlan[] = [];
+  for (const plan of plans) {
+    if (!(await exists(plan.directory))) continue;
+    await requireMember(plan, plans, dataDir);
+    members.push(plan);
+  }
+  return members;
+}
+
 /** For a directory that the user has not named: it may belong to the project in the working directory. */
 export async function requireEmpty(dataDir: string): Promise<void> {
   const [name] = await namesIn(dataDir);

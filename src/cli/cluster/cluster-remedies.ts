@@ -1,23 +1,14 @@
 /** The output of `paxosd cluster` when an edited application cannot become the active version. */
 import { crashProviso, describeRemedy, skipProviso, type Remedy } from '../../app/upgrade/remedies.js';
 import { commandLine, ownCommand } from '../terminal/shell.js';
-import type { NodePlan } from './cluster-layout.js';
-import type { VersionReport } from './supervised.js';
+import type { Blockage } from './supervised.js';
 
 /** `command` has the arguments with which the cluster was started. */
-export function blockedLines(
-  { cause, remedies }: NonNullable<VersionReport['blocked']>,
-  plans: readonly NodePlan[],
-  command: readonly string[],
-): string[] {
+export function blockedLines({ cause, remedies }: Blockage, command: readonly string[]): string[] {
   const heading = `The cluster cannot serve requests: ${cause}.`;
   if (remedies.length === 0) return [heading];
   const steps = remedies.map((remedy) => stepOf(remedy, command));
-  const removal = commandLine(['rm', '-r', '--', ...plans.map(({ directory }) => directory)]);
-  steps.push([
-    'To delete all data and start again, press Ctrl-C and run:',
-    `${removal} && ${startLine(command)}`,
-  ]);
+  steps.push(['To delete all data and start again, press Ctrl-C and run:', `${startLine(command)} --reset`]);
   const lines = steps.flatMap(([text, line], i) => [
     `  ${i + 1}. ${text}`,
     ...(line === undefined ? [] : [`       ${line}`]),
@@ -56,11 +47,11 @@ function hasVersionFlag(command: readonly string[]): boolean {
   return command.some((word) => /^--app-version(=|$)/.test(word));
 }
 
-/** A later `--app-version` overrides an earlier one. */
+/** Returns the command that starts the cluster with its data. A later `--app-version` overrides an earlier one. */
 function startLine(command: readonly string[], version?: string): string {
   return commandLine([
     ...ownCommand(),
-    ...command,
+    ...command.filter((word) => word !== '--reset'),
     ...(version === undefined ? [] : ['--app-version', version]),
   ]);
 }

@@ -1,4 +1,4 @@
-import { formatAddress } from '../../index.js';
+import { formatAddress, parseAddress, type Address } from '../../index.js';
 import type { NodePlan } from './cluster-layout.js';
 import { ClusterNode, type NodeExit } from './cluster-node.js';
 import {
@@ -9,10 +9,9 @@ import {
   nextSteps,
   type ClusterEndpoints,
 } from './cluster-format.js';
-import { blockedLines } from './cluster-remedies.js';
 import { Exit, isPermanent } from '../terminal/failure.js';
 import type { Progress } from '../terminal/progress-text.js';
-import type { NodeReport } from './supervised.js';
+import type { Blockage, LogEvent, NodeReport } from './supervised.js';
 import { FINAL_SNAPSHOT_MS, MAX_OVERTIME_MS } from '../../app/upgrade/final-snapshot.js';
 
 /** Bounds of the exponential restart backoff. */
@@ -31,16 +30,24 @@ export interface ClusterOptions {
   readonly argsOf: (plan: NodePlan) => string[];
   /** Additional arguments that apply only under the cluster command. */
   readonly extra_args: readonly string[];
-  /** The arguments of this command, from which the remedies for a blocked version are derived. */
-  readonly command: readonly string[];
   readonly endpoints: ClusterEndpoints;
   readonly restart: boolean;
+  /** Omits the nodes and the example commands, which an earlier start has printed. */
+  readonly is_quiet?: boolean;
+  /** Omits the changes of the leader, which do not end while an application keeps crashing. */
+  readonly hides_leaders?: boolean;
   /** The time that a node may wait for its program, clients or calls, which is added to `STOP_GRACE_MS`. */
   readonly stop_wait_ms?: number;
   /** Receives the nodes' log lines, each prefixed with the node's port. */
   readonly onLogLine: (line: string) => void;
   /** Receives a node's progress; undefined means that its task has finished. */
   readonly onProgress: (plan: NodePlan, progress: Progress | undefined) => void;
+  /** Receives the log of a node that has `--report-log`. */
+  readonly onLog?: (plan: NodePlan, event: LogEvent) => void;
+  /** Called once for each cause that keeps the application's version from becoming active. */
+  readonly onBlocked: (blockage: Blockage, leader: Address) => void;
+  /** Called once, when the cluster first serves. */
+  readonly onServing?: () => void;
   /** Prints a message for the user. */
   readonly announce: (line: string) => void;
 }
@@ -60,7 +67,7 @@ export class Cluster {
   readonly #members: Member[];
   #leader: string | undefined;
   #has_explained = false;
-  /** The last cause for which remedies were printed. */
+  /** The last cause that `onBlocked` has received. */
   #blocked_by: string | undefined;
   #is_stopping = false;
   #exit: Exit = Exit.Ok;
@@ -113,13 +120,15 @@ export class Cluster {
     member.restart_timer = undefined;
     member.launches++;
     member.node.launch();
-    if (member.node.pid !== undefined) this.#options.announce(nodeLine(member.node.plan, member.node.pid));
+    const { plan, pid } = member.node;
+    if (pid !== undefined && this.#options.is_quiet !== true) this.#options.announce(nodeLine(plan, pid));
   }
 
   #onReport(node: ClusterNode, report: NodeReport): void {
     if (report.report === 'progress') {
       return this.#options.onProgress(node.plan, report.progress ?? undefined);
     }
+    if (report.report === 'log') return this.#options.onLog?.(node.plan, report);
     if (this.#is_stopping) return;
     if (report.report === 'leader') this.#onLeader(node, report.leader);
     this.#explain();
@@ -132,12 +141,12 @@ export class Cluster {
     const named = this.#nodeAt(leader);
     if (named?.is_alive && named !== node) return;
     this.#leader = leader;
-    this.#options.announce(leaderLine(leader, named?.pid));
+    if (this.#options.hides_leaders !== true) this.#options.announce(leaderLine(leader, named?.pid));
   }
 
   /**
    * Prints the next steps once, when a leader exists, every running node is listening and the application's
-   * version is active. While that version is blocked, prints the remedies instead.
+   * version is active. While that version is blocked, reports that instead.
    */
   #explain(): void {
     const address = this.#leader;
@@ -146,16 +155,14 @@ export class Cluster {
     const { is_active = true, blocked = null } = this.#nodeAt(address)?.version ?? {};
     if (blocked !== null && blocked.cause !== this.#blocked_by) {
       this.#blocked_by = blocked.cause;
-      for (const line of blockedLines(blocked, this.#options.plans, this.#options.command)) {
-        this.#options.announce(line);
-      }
+      this.#options.onBlocked(blocked, parseAddress(address, 'the leader'));
     }
     if (this.#has_explained || !is_active) return;
     this.#has_explained = true;
-    const { announce, plans, endpoints } = this.#options;
-    for (const line of nextSteps(plans, { address, pid: this.#nodeAt(address)?.pid }, endpoints)) {
-      announce(line);
-    }
+    const { announce, plans, endpoints, restart, is_quiet = false, onServing } = this.#options;
+    const leader = { address, pid: this.#nodeAt(address)?.pid };
+    if (!is_quiet) for (const line of nextSteps(plans, leader, endpoints, restart)) announce(line);
+    onServing?.();
   }
 
   #nodeAt(address: string): ClusterNode | undefined {

@@ -1,5 +1,7 @@
 import { DRAIN_TIMEOUT_MS } from '../../app/calls/calls.js';
 import type { RolloutState } from '../../app/upgrade/rollout-state.js';
+import type { Log, LogLevel } from '../../common/logging.js';
+import type { Agent } from '../../index.js';
 import type { NodeFlags } from '../arguments/node-flags.js';
 import { proxySettings, type ProxyFlags } from '../arguments/proxy-flags.js';
 import { programStop_ms } from '../arguments/supervision-flags.js';
@@ -7,10 +9,19 @@ import { Exit } from '../terminal/failure.js';
 import type { Progress } from '../terminal/progress-text.js';
 import { FINAL_SNAPSHOT_MS, MAX_OVERTIME_MS } from '../../app/upgrade/final-snapshot.js';
 
+/** `remedies` is empty if `cause` includes the only one. */
+export type Blockage = NonNullable<RolloutState['advice']>;
+
+export interface LogEvent {
+  readonly level: LogLevel;
+  readonly code: string;
+  readonly text: string;
+}
+
 export interface VersionReport {
   readonly is_active: boolean;
-  /** Set if the version is blocked. `remedies` is empty if `cause` includes the only one. */
-  readonly blocked: NonNullable<RolloutState['advice']> | null;
+  /** Set if the version is blocked. */
+  readonly blocked: Blockage | null;
 }
 
 /** The interval at which a node checks whether its `VersionReport` has changed. */
@@ -22,26 +33,36 @@ const VERSION_POLL_MS = 200;
  * - `leader`: the current leader, possibly the node itself; null if unknown.
  * - `version`: whether the node's application version is the active one, and if not, the operator's options.
  * - `progress`: progress of a long task; null when it has finished.
+ * - `log`: a line of the node's log, with `--report-log`.
  */
 export type NodeReport =
   | { readonly report: 'started' }
   | { readonly report: 'leader'; readonly leader: string | null }
   | ({ readonly report: 'version' } & VersionReport)
-  | { readonly report: 'progress'; readonly progress: Progress | null };
+  | { readonly report: 'progress'; readonly progress: Progress | null }
+  | ({ readonly report: 'log' } & LogEvent);
 
 /** Sends a report to the cluster command, unless that has exited. */
 export function reportToCluster(report: NodeReport): void {
   if (process.connected) process.send?.(report, undefined, undefined, () => undefined);
 }
 
+/** The log of a node whose parent selects the lines to show. */
+export const reportLog: Log<string> = (level, code, text) => {
+  if (level !== 'debug') reportToCluster({ report: 'log', level, code, text });
+};
+
 /** Reports the state of the application version now, and after each change. */
-export function reportVersion(rolloutOf: () => RolloutState | undefined): void {
+export function reportVersion(agent: Pick<Agent, 'status' | 'catch_up'>): void {
+  // Until the entries in its journal are committed, the node may not know the active version.
+  const { accepted } = agent.status.entries;
   let reported = '';
   const poll = (): void => {
-    const rollout = rolloutOf();
+    const { rollout, entries } = agent.catch_up;
     const blocked =
       rollout?.state === 'blocked' ? (rollout.advice ?? { cause: rollout.reason, remedies: [] }) : null;
-    const report = { report: 'version', is_active: rollout === undefined, blocked } as const;
+    const is_active = rollout === undefined && entries.chosen >= accepted;
+    const report = { report: 'version', is_active, blocked } as const;
     if (JSON.stringify(report) !== reported) reportToCluster(report);
     reported = JSON.stringify(report);
   };
@@ -54,6 +75,7 @@ export function asReport(message: unknown): NodeReport | undefined {
   if (typeof message !== 'object' || message === null || !('report' in message)) return undefined;
   if (message.report === 'started') return { report: 'started' };
   if (message.report === 'version' && 'is_active' in message) return message as NodeReport;
+  if (message.report === 'log' && 'text' in message) return message as NodeReport;
   if (message.report === 'progress' && 'progress' in message) {
     return { report: 'progress', progress: message.progress as Progress | null };
   }

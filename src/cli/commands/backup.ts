@@ -1,13 +1,9 @@
+import { dirname } from 'node:path';
 import { Option, type Command } from 'commander';
-import { describeError } from '../../common/errors.js';
 import { readRecoverySource, startWarning } from '../../backup/recovery-source.js';
 import { takeBackup, type Source } from '../../backup/take.js';
-import { entry, round, agentOfId } from '../../core/types/ids.js';
-import { addressAt, readMembership } from '../../core/types/membership.js';
-import { formatAddress, OptionError, parseAddress, type Address } from '../../index.js';
-import { readCredentials, type Credentials } from '../../keys/credentials.js';
-import type { LogDescription } from '../../cluster/member-requests.js';
-import type { MemberList } from '../../cluster/members/member-list.js';
+import { formatAddress, OptionError, type Address } from '../../index.js';
+import { readCredentials } from '../../keys/credentials.js';
 import { addAs, timeoutFlag, type AsFlag } from '../arguments/as.js';
 import { backupKeyOption } from '../arguments/backup-flags.js';
 import { targetOf, wholeNumber } from '../arguments/values.js';
@@ -18,7 +14,9 @@ import { commandLine, ownCommand } from '../terminal/shell.js';
 import { checkApplication, checkBackup, listBackup } from './backup-inspect.js';
 import { isOneOffBackup, withProgress, type SourceFlags } from './backup-source.js';
 import { hasProgram } from './restore-files.js';
-import { requestMembers, DEFAULT_NODE } from './members-request.js';
+import { sourceAt, withCopy } from './live-source.js';
+import { addStateFlags, stateRequest, writeState, type StateFlags } from './state-file.js';
+import { DEFAULT_NODE } from './members-request.js';
 
 const EXAMPLES = `
 Examples:
@@ -26,6 +24,7 @@ Examples:
   paxosd backup backup-monday --ask 10.0.0.2:7001   read from this member, preferably a follower
   paxosd backup --check backup-monday               verify an existing backup
   paxosd backup --list s3://acme/notes              show the periods of a continuous backup (--backup-to)
+  paxosd backup --state now.db --app "python3 bank.py"   write the application's state to a file
 
 The backup is a directory that contains every request acknowledged before the command started. Clients are not interrupted. The copy is
 verified before it gets its final name. Use "paxosd restore" to create a cluster from it. Only a leader can confirm that a backup is
@@ -34,11 +33,7 @@ Exit codes: 0 success, 1 failure or corrupt backup, 2 usage error.`;
 
 const DEFAULT_TIMEOUT_MS = 2_000;
 
-/** The polling interval while a leader is being elected. */
-const POLL_INTERVAL_MS = 250;
-
-interface BackupFlags extends AsFlag, SourceFlags {
-  readonly app?: string;
+interface BackupFlags extends AsFlag, SourceFlags, StateFlags {
   readonly list?: true;
   readonly acceptLoss?: number;
   readonly ask?: readonly Address[];
@@ -53,7 +48,7 @@ export function addBackup(program: Command): void {
     .summary('back up a running cluster')
     .description('Copy the snapshot and the committed log of a running cluster into a new directory.')
     .argument(
-      '<dir>',
+      '[dir]',
       'new backup directory; with --check or --list, an existing one or the URL given with --backup-to',
     )
     .option(
@@ -74,7 +69,7 @@ export function addBackup(program: Command): void {
     .addOption(backupKeyOption())
     .option(
       '--app <command>',
-      'with --check: also replay the backup twice with this application, whose files outside PAXOSD_APP_DIR it overwrites, and compare the responses and states',
+      'with --check: also replay the backup twice with this application, whose files outside PAXOSD_APP_DIR it overwrites, and compare the responses and states; with --state: command of the active version',
     )
     .option(
       '--accept-loss <entry>',
@@ -83,28 +78,48 @@ export function addBackup(program: Command): void {
     )
     .addOption(timeoutFlag('timeout for the first response and for finding a leader', DEFAULT_TIMEOUT_MS))
     .addHelpText('after', EXAMPLES);
-  addAs(backup).action(async (directory: string, flags: BackupFlags) => {
-    if (flags.list) return listBackup(directory, flags);
-    if (flags.check) {
-      return isOneOffBackup(directory)
-        ? print(await checked(directory, flags.app))
-        : checkBackup(directory, flags);
-    }
-    if (directory.includes('://') || (flags.backupKey ?? flags.timeline ?? flags.app) !== undefined) {
-      throw new OptionError(
-        'this command makes one unencrypted copy in a directory. For a continuous backup, start the nodes with --backup-to',
-      );
-    }
-    const source = await sourceAt(flags, await readCredentials(flags.as));
-    const entries = await withProgress((progress) =>
-      takeBackup(source, directory, progress, (text) => standardError.write(`paxosd: ${text}\n`)),
+  addStateFlags(backup, 'instead of taking a backup', ['check', 'list', 'timeline']);
+  addAs(backup).action(runBackup);
+}
+
+async function runBackup(directory: string | undefined, flags: BackupFlags): Promise<void> {
+  const state = stateRequest(flags);
+  if (state !== undefined && directory === undefined) {
+    const source = await sourceOf(flags);
+    return withProgress((progress) =>
+      withCopy(source, dirname(state.file), (copy) => writeState(copy, state), progress),
     );
-    const next = commandLine([...ownCommand(), 'restore', directory]);
-    print(
-      `${directory} contains all entries below ${entries.toLocaleString('en')}, from ${formatAddress(source.node)}.\n` +
-        `To restore it: ${next} --listen HOST:PORT --data-dir DIR\n`,
+  }
+  if (state !== undefined) {
+    throw new OptionError(
+      '--state: reads a running cluster, and takes no directory. For a backup, use "paxosd restore --state"',
     );
-  });
+  }
+  if (directory === undefined) throw new OptionError("missing required argument 'dir'");
+  if (flags.list) return listBackup(directory, flags);
+  if (flags.check) {
+    return isOneOffBackup(directory)
+      ? checked(directory, flags.app).then(print)
+      : checkBackup(directory, flags);
+  }
+  if (directory.includes('://') || (flags.backupKey ?? flags.timeline ?? flags.app) !== undefined) {
+    throw new OptionError(
+      'this command makes one unencrypted copy in a directory. For a continuous backup, start the nodes with --backup-to',
+    );
+  }
+  const source = await sourceOf(flags);
+  const entries = await withProgress((progress) =>
+    takeBackup(source, directory, progress, (text) => standardError.write(`paxosd: ${text}\n`)),
+  );
+  const next = commandLine([...ownCommand(), 'restore', directory]);
+  print(
+    `${directory} contains all entries below ${entries.toLocaleString('en')}, from ${formatAddress(source.node)}.\n` +
+      `To restore it: ${next} --listen HOST:PORT --data-dir DIR\n`,
+  );
+}
+
+async function sourceOf({ ask, timeoutMs, as, acceptLoss }: BackupFlags): Promise<Source> {
+  return sourceAt(ask?.at(-1) ?? DEFAULT_NODE, timeoutMs, await readCredentials(as), acceptLoss);
 }
 
 async function checked(directory: string, app: string | undefined): Promise<string> {
@@ -128,119 +143,4 @@ async function checked(directory: string, app: string | undefined): Promise<stri
   const lacking =
     identity.is_all === false ? '. It was taken without a leader: later entries may be missing' : '';
   return `The backup is restorable, with all entries below ${entries}, ${of}${lacking}\n`;
-}
-
-/** Gets the description of the log from a member, and the current commit index from the leader. */
-async function sourceAt(
-  { ask, timeoutMs: timeout_ms, acceptLoss }: BackupFlags,
-  credentials: Credentials | undefined,
-): Promise<Source> {
-  const node = ask?.at(-1) ?? DEFAULT_NODE;
-  const { own, newest, why } = await leadersLog(node, timeout_ms, credentials);
-  if (newest === undefined && acceptLoss !== own.committed) throw new CommandFailure(lossWarning(own, why));
-  const membership = readMembership(own.membership);
-  if (membership === undefined) {
-    throw new CommandFailure(
-      `${formatAddress(node)} returned a membership in an unknown format; run the backup with that node's release`,
-    );
-  }
-  return {
-    node,
-    credentials,
-    address: addressAt(membership, agentOfId(own.member)) ?? node,
-    member: own.member,
-    agents: own.agents.map((agent) => parseAddress(agent, 'a member')),
-    membership,
-    cluster: own.cluster,
-    before: own.before,
-    committed: entry(Math.max(own.committed, newest?.committed ?? 0)),
-    round: round(Math.max(own.round, newest?.round ?? 0)),
-    is_all: newest !== undefined,
-  };
-}
-
-interface Logs {
-  /** From the member that is backed up. */
-  readonly own: LogDescription;
-  /** From the leader, or undefined if none responds. */
-  readonly newest?: LogDescription;
-  /** The reason why `newest` is undefined. */
-  readonly why: string;
-}
-
-/**
- * Polls a member and its leader until a majority has confirmed the leader, or the timeout expires (spec.md,
- * "Confirming the commit index").
- */
-async function leadersLog(
-  node: Address,
-  timeout_ms: number,
-  credentials: Credentials | undefined,
-): Promise<Logs> {
-  let end_ms = performance.now() + timeout_ms;
-  /** The first leadership check that this command has requested from each leader. */
-  const first_checks = new Map<string, number>();
-  for (;;) {
-    const own = await logOf(node, timeout_ms, credentials);
-    let why = 'the member knows no leader';
-    if (own.leader !== null) {
-      const leader = parseAddress(own.leader, 'the leader');
-      try {
-        const newest = await logOf(leader, timeout_ms, credentials);
-        const { check } = newest;
-        // A leader that has restarted counts from 1 again.
-        if (check !== undefined && check.requested < (first_checks.get(own.leader) ?? Infinity)) {
-          first_checks.set(own.leader, check.requested);
-          // The result needs another poll, even if finding the leader has used up the timeout.
-          end_ms = performance.now() + timeout_ms;
-        }
-        if (newest.leader !== own.leader || !(await leads(leader, timeout_ms, credentials))) {
-          why = `${own.leader} is not a leader with a reachable majority`;
-        } else if (newest.is_taking_over === true) {
-          why = `the new leader ${own.leader} has not committed the last entries of its predecessor yet`;
-        } else if (check !== undefined && check.confirmed < (first_checks.get(own.leader) ?? Infinity)) {
-          why = `no majority has confirmed that ${own.leader} is still the leader`;
-        } else return { own, newest, why: '' };
-      } catch (error) {
-        why = `the leader does not respond (${describeError(error)})`;
-      }
-    }
-    if (performance.now() >= end_ms) return { own, why };
-    await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS));
-  }
-}
-
-/**
- * Whether a node is the leader and has heard from a majority recently. That is no proof, but releases up to 0.7.0
- * offer nothing better.
- */
-async function leads(
-  node: Address,
-  timeout_ms: number,
-  credentials: Credentials | undefined,
-): Promise<boolean> {
-  const answer = await requestMembers(node, 'list', timeout_ms, credentials);
-  if (!answer.ok) throw new CommandFailure(answer.error);
-  const { leader, self, may_fail } = JSON.parse(answer.value) as MemberList;
-  return leader === self && may_fail >= 0;
-}
-
-/** Describes the possible loss in a backup without a leader, and how to accept it. */
-function lossWarning({ committed }: LogDescription, why: string): string {
-  return (
-    `cannot confirm that the backup would be complete: ${why}. It may lack acknowledged requests.\n` +
-    `  entries below ${committed.toLocaleString('en')}: committed, would be copied\n` +
-    `  later entries: missing, if other members have any\n` +
-    `Retry when a majority is running, or use another member. To accept the loss: --accept-loss ${committed}`
-  );
-}
-
-async function logOf(
-  node: Address,
-  timeout_ms: number,
-  credentials: Credentials | undefined,
-): Promise<LogDescription> {
-  const answer = await requestMembers(node, 'log', timeout_ms, credentials);
-  if (!answer.ok) throw new CommandFailure(answer.error);
-  return JSON.parse(answer.value) as LogDescription;
 }

@@ -20,7 +20,7 @@ import { requestMembers, type MembersResponse } from './members-request.js';
 
 const PROBE_TIMEOUT_MS = 2_000;
 
-const READ_ONLY: ReadonlySet<string> = new Set(['members', 'backup', 'audit']);
+const READ_ONLY: ReadonlySet<string> = new Set(['members', 'backup', 'audit', 'journal']);
 
 /** These commands send their request to the address in their argument, if they have one. */
 const ADDRESSED_BY_ARGUMENT: ReadonlySet<string> = new Set(['members', 'move-program', 'transfer-leader']);
@@ -69,7 +69,14 @@ export function hasTarget(command: Command): boolean {
   const has_flag = flags.some((name) => command.getOptionValue(name) !== undefined);
   const has_address =
     ADDRESSED_BY_ARGUMENT.has(command.name()) && typeof command.processedArgs[0] === 'object';
-  return has_flag || has_address || usesEnvironment(command) || Boolean(process.env[CLIENT_VARIABLE]);
+  const reads_directory = command.name() === 'journal' && command.getOptionValue('entry') === undefined;
+  return (
+    has_flag ||
+    has_address ||
+    reads_directory ||
+    usesEnvironment(command) ||
+    Boolean(process.env[CLIENT_VARIABLE])
+  );
 }
 
 /** Resolves to undefined if the command must keep the default port, whose response `probe` obtains. */

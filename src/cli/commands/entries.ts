@@ -6,7 +6,7 @@ import { standardError } from '../../common/output.js';
 import type { Rewritten, Skipped } from '../../cluster/member-requests.js';
 import { printable } from '../../common/logging.js';
 import { addAs, timeoutFlag, type AsFlag } from '../arguments/as.js';
-import { targetOf } from '../arguments/values.js';
+import { entryNumber, targetOf } from '../arguments/values.js';
 import { Exit } from '../terminal/failure.js';
 import { print } from '../terminal/print.js';
 import { asTyped } from '../terminal/shell.js';
@@ -109,13 +109,6 @@ function skipped({ entry, discarded }: Skipped): string {
 function versionName(text: string): string {
   if (/^[^\p{C}\p{Z}]{1,200}$/u.test(text)) return text;
   throw new InvalidArgumentError('Expected the name of a version, as shown by "paxosd members".');
-}
-
-/** Parses an entry number. Accepts thousands separators as displayed: 2,612. */
-function entryNumber(text: string): number {
-  const digits = /^[0-9]{1,3}(,[0-9]{3})+$/.test(text) ? text.replaceAll(',', '') : text;
-  if (/^[0-9]{1,15}$/.test(digits)) return Number(digits);
-  throw new InvalidArgumentError('Expected an entry number, as shown by "paxosd members".');
 }
 
 function withFlags(command: Command, examples: string): Command {

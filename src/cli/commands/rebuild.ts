@@ -43,6 +43,7 @@ import {
   replayProgram,
   requireAbsent,
 } from './restore-files.js';
+import { addStateFlags, stateRequest, writeState, type StateFlags } from './state-file.js';
 import { entriesOfSnapshots } from '../../snapshots/files.js';
 import { disk } from '../../journal/storage.js';
 
@@ -55,6 +56,7 @@ Examples:
   paxosd restore s3://acme/notes --at "2027-01-12 09:30" --directory notes
   paxosd restore s3://acme/notes --at 10m-ago --listen 10.0.0.1:7001 --data-dir /var/lib/paxosd
   paxosd restore backup-monday --listen 10.0.0.1:7001 --config /etc/paxosd/notes.yaml
+  paxosd restore backup-monday --state monday.db --app "python3 bank.py"
 ${NEXT_STEPS}
 Exit codes: 0 success, 1 failure or refusal, 2 usage error.`;
 
@@ -95,7 +97,7 @@ interface RecoverFlags extends Partial<RebuildFlags> {
   readonly database?: readonly string[];
 }
 
-interface RestoreFlags extends RecoverFlags, SourceFlags {
+interface RestoreFlags extends RecoverFlags, SourceFlags, StateFlags {
   readonly directory?: string;
 }
 
@@ -140,7 +142,7 @@ function addRestore(program: Command): void {
     .command('restore')
     .summary('create a new cluster or plain files from a backup')
     .description(
-      "Create the data directory of a new single-member cluster from a backup, or extract a program's data.",
+      "Create the data directory of a new single-member cluster from a backup, or extract a program's data or an application's state.",
     )
     .argument(
       '<backup>',
@@ -159,11 +161,23 @@ function addRestore(program: Command): void {
       '--directory <dir>',
       'write the files of --keep DIR to this new or empty directory instead of creating a cluster',
     );
+  addStateFlags(restore, 'instead of creating a cluster', ['database', 'directory']).option(
+    '--app <command>',
+    'with --state: command of the active version of the application',
+  );
   withFlags(restore, RESTORE_EXAMPLES);
   restore.action(async (backup: string, given: RestoreFlags) => {
     // A node's file has the key of its continuous backup, which a one-off backup does not use.
     const is_unused = isOneOffBackup(backup) && restore.getOptionValueSource('backupKey') === 'config';
     const flags = is_unused ? { ...given, backupKey: undefined } : given;
+    const state = stateRequest(flags);
+    if (state !== undefined) {
+      refuseMemberFlags(restore);
+      return withBackup(backup, flags, dirname(state.file), report, ({ source }) =>
+        writeState(source, state),
+      );
+    }
+    if (flags.app !== undefined) throw new OptionError('--app: requires --state');
     if ((flags.database ?? flags.directory) !== undefined) {
       refuseMemberFlags(restore);
       return restoreFiles(backup, flags);

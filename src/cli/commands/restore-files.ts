@@ -33,7 +33,7 @@ export async function replayProgram(backup: Omit<OpenBackup, 'point'>): Promise<
   const { source, scratch, progress } = backup;
   if (!hasProgram(backup)) {
     throw new CommandFailure(
-      'cannot extract files: this is not the data of a --keep cluster. Pass --listen and --data-dir instead',
+      "cannot extract files: this is not the data of a --keep cluster. For an application's state, pass --state and --app instead",
     );
   }
   const replica = await replayReplica(source, scratch, progress.of('replaying the log', 'entries'));

@@ -45,7 +45,13 @@ import {
 import { serviceManager } from '../terminal/service-manager.js';
 import { recovery, taskOf } from '../terminal/task.js';
 import { canDraw, columnsOfTerminal } from '../terminal/terminal.js';
-import { onClusterGone, reportToCluster, reportVersion, stopWait_ms } from '../cluster/supervised.js';
+import {
+  onClusterGone,
+  reportLog,
+  reportToCluster,
+  reportVersion,
+  stopWait_ms,
+} from '../cluster/supervised.js';
 import type { OTHER_START_FLAGS, START_FLAGS } from '../arguments/common-flags.js';
 import type { FlagValues } from '../arguments/flag.js';
 import { autoInit, checkAutoInit } from './auto-init.js';
@@ -160,7 +166,7 @@ async function start(
   exitOnUncaught(logger, (why) => running.agent?.record(why));
   logWarnings(logger);
   ignoreFileSizeSignal();
-  const log = logThrough(logger);
+  const log = flags.reportLog ? reportLog : logThrough(logger);
   for (const text of variable_warnings) log('warn', 'unknown-variable', text);
   const manager = flags.supervised ? undefined : serviceManager(log);
   const progress = new ProgressWatch(displayFor(flags, log));
@@ -205,7 +211,7 @@ async function start(
   stop.started();
   manager?.started();
   progress.follow(() => taskOf(agent.catch_up));
-  if (flags.supervised && flags.app !== undefined) reportVersion(() => agent.catch_up.rollout);
+  if (flags.supervised && flags.app !== undefined) reportVersion(agent);
   if (flags.supervised) reportToCluster({ report: 'started' });
   return ended;
 }

@@ -32,7 +32,7 @@ export function addConfigFlags(program: Command): void {
     } else if (name === 'restore') {
       onConfig(command, "the node's configuration file, for its data directory and keys", async (path) => {
         const settings = await nodeSettings(program, command, path);
-        const is_extracting = ['database', 'directory'].some(
+        const is_extracting = ['database', 'directory', 'state'].some(
           (flag) => command.getOptionValue(flag) !== undefined,
         );
         const used = is_extracting ? ['--backup-key'] : ['--backup-key', '--data-dir', '--key'];

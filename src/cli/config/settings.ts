@@ -8,9 +8,10 @@ import type { Located, Setting } from './config-file.js';
 
 /**
  * Flags that must be typed each time. A stored `bootstrap` would create a cluster on every machine, and a stored
- * `app-adopt` would accept the database of another log after every restore.
+ * `app-adopt` would accept the database of another log after every restore. `reset` would delete the data at every
+ * start.
  */
-const COMMAND_LINE_ONLY: ReadonlySet<string> = new Set(['config', 'bootstrap', 'app-adopt']);
+const COMMAND_LINE_ONLY: ReadonlySet<string> = new Set(['config', 'bootstrap', 'app-adopt', 'reset']);
 
 /** A misspelt name is at most this many edits away from the suggested one. */
 const MAX_EDITS = 2;

@@ -18,6 +18,7 @@ import type { OnReadOpts, Socket } from 'node:net';
 import { formatAddress, sameAddress, type Address } from '../../core/types/address.js';
 import { NEWEST_FORMAT } from '../../core/types/configuration.js';
 import { decreeOf, NO_REQUEST, type Decree } from '../../core/types/decree.js';
+import { errorText } from '../../core/types/errors.js';
 import { entry, type Entry } from '../../core/types/ids.js';
 import { MAX_MESSAGE_BYTES } from '../../core/types/limits.js';
 import { MESSAGE_NAMES, MessageType, type LogResponse, type Message } from '../../core/types/message.js';
@@ -104,6 +105,8 @@ export interface FetchOptions extends LogSink {
   readonly name?: Address;
   /** The expected cluster's member list. A node of another cluster rejects the request. */
   readonly members?: string;
+  /** Called before `onEnded` if the peer refuses because its log starts at a later entry. */
+  readonly onCompacted?: (first: Entry) => void;
   readonly connect_timeout_ms?: number;
   readonly idle_timeout_ms?: number;
 }
@@ -320,8 +323,10 @@ class Fetch implements LogFetch {
       this.#takePart(message, message.snapshot);
     } else if (message.type === MessageType.LogResponse) {
       this.#take(message.entry, decreeOf(message.request, message.value));
-    } else if (message.type === MessageType.Error) this.#end(`the peer refused (${message.error})`);
-    else if (message.type !== MessageType.Empty) {
+    } else if (message.type === MessageType.Error) {
+      if (message.error.startsWith(errorText('compacted', ''))) this.#options.onCompacted?.(message.entry);
+      this.#end(`the peer refused (${message.error})`);
+    } else if (message.type !== MessageType.Empty) {
       this.#end(`the peer sent ${MESSAGE_NAMES[message.type] ?? 'a message'} instead of LogResponse`);
     }
   }

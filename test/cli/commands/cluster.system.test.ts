@@ -138,7 +138,7 @@ describe('paxosd cluster', function () {
       process.kill(nodesOf(first)[0]!.pid, 'SIGKILL');
       await first.ended;
       const cluster = launch([...args, ...ledger(5000)]);
-      await waitForOutput(cluster, /rm -r .*\n/);
+      await waitForOutput(cluster, / --reset\n/);
       expect(cluster.stdout)
         .to.include('The cluster cannot serve requests')
         .and.not.include('Try in another');
@@ -167,7 +167,6 @@ describe('paxosd cluster', function () {
         const { cluster, commands } = await blocked();
         const words = commands[step]!;
         await cluster.end('SIGINT');
-        if (words[0] === 'rm') expect((await runToEnd(words.slice(0, words.indexOf('&&')))).code).to.equal(0);
         await waitForOutput(launch(argumentsOf(words)), /Try in another terminal/);
         expect(await request('ann 0')).to.equal(`ann has ${balance}`);
       });

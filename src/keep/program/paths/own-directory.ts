@@ -15,6 +15,7 @@ const NODE_ENTRIES = [
   'backup-verification',
   'backup.json',
   'checkpoints',
+  'exchange',
   'exec',
   'failed',
   'identity.json',
