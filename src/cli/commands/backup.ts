@@ -82,7 +82,7 @@ export function addBackup(program: Command): void {
   addAs(backup).action(runBackup);
 }
 
-async function runBackup(directory: string | undefined, flags: BackupFlags): Promise<void> {
+async function runBackup(directory: string | undefined, flags: BackupFlags, backup: Command): Promise<void> {
   const state = stateRequest(flags);
   if (state !== undefined && directory === undefined) {
     const source = await sourceOf(flags);
@@ -95,7 +95,9 @@ async function runBackup(directory: string | undefined, flags: BackupFlags): Pro
       '--state: reads a running cluster, and takes no directory. For a backup, use "paxosd restore --state"',
     );
   }
-  if (directory === undefined) throw new OptionError("missing required argument 'dir'");
+  if (directory === undefined) {
+    backup.error("error: missing required argument 'dir'", { code: 'commander.missingArgument' });
+  }
   if (flags.list) return listBackup(directory, flags);
   if (flags.check) {
     return isOneOffBackup(directory)

@@ -66,6 +66,11 @@ export function addJournal(program: Command): void {
     if (directory !== undefined && entry === undefined && json === undefined) {
       return printDirectory(directory, flags.verify === true);
     }
+    if (directory === undefined && entry === undefined) {
+      journal.error("error: missing required argument 'dir', or --entry", {
+        code: 'commander.missingArgument',
+      });
+    }
     if (directory !== undefined || entry === undefined) {
       throw new OptionError(
         'give either a data directory, or --entry for a running cluster. --json needs --entry',
