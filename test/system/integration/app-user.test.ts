@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { spawnSync } from 'node:child_process';
+import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { makeKeyFile } from '../../../src/keys/key-file.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../../support/cluster-hooks.js';
@@ -37,6 +38,7 @@ describe('integration: an application that runs as another user', function () {
         expect(i, 'requests until log compaction').to.be.below(1_000);
         expect((await client.request('ann 1')).value).to.equal(`ann has ${i}`);
       }
+      expect(statSync(join(node!.directory, 'app-files')).uid).to.equal(65_534);
       const { value } = await client.read('ann');
       await node!.kill();
       await start();
