@@ -3,7 +3,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { substitute } from '../../test/support/patterns.js';
 import { PYTHON_BANK } from '../../test/system/procedures/databases/adapter-banks.js';
-import { guideProgram, referenceProgram } from '../../test/system/procedures/databases/applications.js';
+import { tokenProgram, firstEntryProgram } from '../../test/system/procedures/databases/applications.js';
 import type { LoadResult } from '../../tools/load/plan.js';
 import { closedLoop, errorSummary, measureLoad, type Context, type Measure } from '../context.js';
 import { PROJECT } from '../paths.js';
@@ -23,11 +23,11 @@ const WITHOUT_FLUSHES = 'db.executescript("pragma journal_mode = wal; pragma syn
 
 /** The programs by title. All make the same deposits. */
 const RECIPES: Readonly<Record<string, () => string>> = {
-  '`first`, a commit per write': referenceProgram,
+  '`first`, a commit per write': firstEntryProgram,
   '`first`, with a WAL and without flushes': () =>
-    substitute(referenceProgram(), ['isolation_level=None)', `isolation_level=None)\n${WITHOUT_FLUSHES}`]),
-  tokens: () => substitute(guideProgram(), [/ +request\.later\(.*\n/, ''], ['later=expire, ', '']),
-  'tokens, and an alarm per write': guideProgram,
+    substitute(firstEntryProgram(), ['isolation_level=None)', `isolation_level=None)\n${WITHOUT_FLUSHES}`]),
+  tokens: () => substitute(tokenProgram(), [/ +request\.later\(.*\n/, ''], ['later=expire, ', '']),
+  'tokens, and an alarm per write': tokenProgram,
   adapter: () => substitute(PYTHON_BANK, [/ +request\.later\(.*\n/, ''], [', later=expire', '']),
   'adapter, and an alarm per write': () => PYTHON_BANK,
 };

@@ -35,7 +35,7 @@ const EXAMPLES = [
     page: 'docs/guides/applications.md',
     heading: '## A first application',
     tools: ['python3', 'curl'],
-    test: itSlowUnless,
+    test: itUnless,
   },
   {
     page: 'docs/guides/applications.md',

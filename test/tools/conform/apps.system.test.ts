@@ -3,7 +3,7 @@ import { hasPassed } from '../../../tools/conform/report.js';
 import { run } from '../../../tools/conform/run.js';
 import { appSuite } from '../../../tools/conform/apps/suite.js';
 import { describeLanguage, PYTHON } from '../../project/clients/languages.js';
-import { backgroundProgram, guideProgram } from '../../system/procedures/databases/applications.js';
+import { backgroundProgram, tokenProgram } from '../../system/procedures/databases/applications.js';
 import { substitute } from '../../support/patterns.js';
 import { EVERY, some } from '../../support/depth.js';
 import { PROJECT } from '../../support/project.js';
@@ -113,7 +113,7 @@ run_app(lambda value, request: str(request.no), save=save, load=lambda path: Non
       ['keeps state in memory', '(int(amount), name)', '(seen.append(0) or len(seen), name)'],
     ] as const) {
       it(`detects a database that ${fault}`, async () => {
-        const source = `seen = []\n${substitute(guideProgram(), edit)}`;
+        const source = `seen = []\n${substitute(tokenProgram(), edit)}`;
         expect(await outcomesOf(source, ['commits'], DEPOSITS)).to.deep.equal(['broken']);
       });
     }

@@ -36,25 +36,25 @@ function bankWith(option: string): string {
 }
 
 /** The bank that stores tokens. */
-export function guideProgram(): string {
+export function tokenProgram(): string {
   return bankWith('database=Database(');
 }
 
 /** The bank that passes `first`. */
-export function referenceProgram(): string {
+export function firstEntryProgram(): string {
   return bankWith('first=');
 }
 
-/** The guide's bank with the `save` of the reference, which writes in the background. */
+/** The bank with tokens, and the `save` that writes in the background. */
 export function backgroundProgram(): string {
   const blocks = codeBlocks(readText('docs/reference/applications.md'), 'python');
   const save = blocks.find((text) => text.includes('return write'));
   if (save === undefined) throw new Error('the reference has no save in the background');
-  return substitute(guideProgram(), [/def save\(path\):\n.*\n/, `${save}\n`]);
+  return substitute(tokenProgram(), [/def save\(path\):\n.*\n/, `${save}\n`]);
 }
 
-/** The program of the guide, or a variant of it. */
-export function bank(program = guideProgram()): PublishedApp {
+/** The bank with tokens, or a variant of it. */
+export function bank(program = tokenProgram()): PublishedApp {
   return {
     files: { 'app.py': program },
     with_fee: { 'app.py': substitute(program, ['(int(amount), name)', '(int(amount) - 1, name)']) },

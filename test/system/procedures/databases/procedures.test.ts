@@ -12,7 +12,7 @@ import { backUp, succeed } from '../../../support/restoring.js';
 import { itSlowUnless, itUnless, lacksPrograms } from '../../../support/skipping.js';
 import { untilCutover } from '../../../support/versions.js';
 import { adopting, nodeAdapterBank, pythonAdapterBank } from './adapter-banks.js';
-import { bank, referenceProgram, store, type PublishedApp } from './applications.js';
+import { bank, firstEntryProgram, store, type PublishedApp } from './applications.js';
 import { BANK_CLUSTER, BankSite } from './bank-site.js';
 
 type Procedure = (site: BankSite) => Promise<void>;
@@ -195,7 +195,7 @@ describe('procedures with an application that has its own database', function ()
     await site.expectEqualDatabases();
   }
 
-  itUnless(skip)("the guide's bank: an upgrade, a rollback, a new member and a restore", () =>
+  itUnless(skip)('the bank with tokens: an upgrade, a rollback, a new member and a restore', () =>
     perform(lifeCycle, bank()),
   );
 
@@ -204,8 +204,8 @@ describe('procedures with an application that has its own database', function ()
   );
 
   const applications = {
-    "the guide's bank": bank,
-    'the bank that passes first': () => bank(referenceProgram()),
+    'the bank with tokens': bank,
+    'the bank that passes first': () => bank(firstEntryProgram()),
     'examples/sqlite': store,
     'the adapter in Python': pythonAdapterBank,
     'the adapter in TypeScript': nodeAdapterBank,

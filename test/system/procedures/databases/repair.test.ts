@@ -13,13 +13,13 @@ import {
   upgradeStopped,
 } from '../../../support/releases.js';
 import { succeed } from '../../../support/restoring.js';
-import { bank, referenceProgram } from './applications.js';
+import { bank, firstEntryProgram } from './applications.js';
 import { BANK_CLUSTER, BankSite } from './bank-site.js';
 import { SEGMENT_BYTES } from '../../../support/cluster.js';
 
 /** The bank that passes `first`, but its responses hide the state. It resumes at its last entry, as after 5,000 requests. */
 const OPAQUE = substitute(
-  referenceProgram(),
+  firstEntryProgram(),
   [/return "%s has %d".*/, 'return "ok"'],
   ['last - 5000', 'last'],
 );

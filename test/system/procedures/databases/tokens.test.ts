@@ -1,4 +1,4 @@
-/** The guide's bank on real nodes: when it resumes from its database, and when it must load a snapshot. */
+/** The bank with tokens on real nodes: when it resumes from its database, and when it must load a snapshot. */
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -10,7 +10,7 @@ import { eventually, PROJECT } from '../../../support/process.js';
 import { backUp } from '../../../support/restoring.js';
 import { itSlowUnless, itUnless, lacksPrograms } from '../../../support/skipping.js';
 import { untilCutover } from '../../../support/versions.js';
-import { backgroundProgram, bank, guideProgram, referenceProgram } from './applications.js';
+import { backgroundProgram, bank, tokenProgram, firstEntryProgram } from './applications.js';
 import { BANK_CLUSTER, BankSite } from './bank-site.js';
 
 /** It counts its loads in a file. A deposit for bob sets an alarm, which gives ann 1 after two seconds. */
@@ -128,8 +128,8 @@ describe('an application whose commits the node chooses', function () {
     const declare = how === 'all nodes at once' ? itUnless(skip) : itSlowUnless(skip);
     // The existing database has no token.
     declare(`can replace a version that passes first, and be rolled back, on ${how}`, async () => {
-      const site = await open(referenceProgram());
-      for (const program of [guideProgram(), referenceProgram()]) {
+      const site = await open(firstEntryProgram());
+      for (const program of [tokenProgram(), firstEntryProgram()]) {
         await rollOut(site, program);
         await expectAgreement(site);
       }
@@ -137,9 +137,9 @@ describe('an application whose commits the node chooses', function () {
   }
 
   itUnless(skip)('does not replay the log into the database of a version without snapshots', async () => {
-    const old = substitute(referenceProgram(), ['save=save, load=load, ', '']);
+    const old = substitute(firstEntryProgram(), ['save=save, load=load, ', '']);
     // A replay must reproduce the old version's actions, and that version sets no alarm.
-    const next = { 'app.py': substitute(guideProgram(), [/ *request\.later\(.*\n/, '']) };
+    const next = { 'app.py': substitute(tokenProgram(), [/ *request\.later\(.*\n/, '']) };
     const site = new BankSite(await cluster(BANK_CLUSTER), bank(old));
     await site.open();
     await expectAgreement(site);
@@ -164,7 +164,7 @@ describe('an application whose commits the node chooses', function () {
   });
 
   itUnless(skip)('is rehearsed on a backup, unless its database would be replayed into', async () => {
-    const site = await open(guideProgram());
+    const site = await open(tokenProgram());
     const backup = await backUp(site.cluster, await site.cluster.leader());
     const [current, next] = Object.entries({ current: site.app.files, next: site.app.with_fee }).map(
       ([name, files]) => {
@@ -195,12 +195,12 @@ describe('an application whose commits the node chooses', function () {
       const app = `env -C ${directory} PYTHONPATH=${PROJECT}clients/python python3 -B app.py`;
       return site.cluster.command('backup', '--check', backup, '--app', app);
     };
-    const correct = await check('correct', guideProgram());
+    const correct = await check('correct', tokenProgram());
     expect([correct.code, correct.stdout.includes('end in the same state')]).to.deep.equal([0, true]);
     const note = '    db.execute("create table if not exists notes as select random()")\n';
     const faulty = await check(
       'faulty',
-      substitute(guideProgram(), ['    request.later(', `${note}    request.later(`]),
+      substitute(tokenProgram(), ['    request.later(', `${note}    request.later(`]),
     );
     expect([faulty.code, faulty.stdout.includes('differ in table notes')]).to.deep.equal([1, true]);
   });
