@@ -21,14 +21,14 @@ MAX_SAFE_INTEGER = 2**53 - 1
 
 Server = tuple[str, int]
 
+# Creating these for each message would cost more than using them.
+_ENCODER = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"))
+_DECODER = json.JSONDecoder()
+
 
 def without_secrets(text: str) -> str:
     """Redacts tokens and keys in an error message, leaving only their prefix."""
     return re.sub(r"(px[kt]1)\.[\w.-]*", r"\1.…", text, flags=re.ASCII)
-
-# Creating these for each message would cost more than using them.
-_ENCODER = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"))
-_DECODER = json.JSONDecoder()
 
 
 def well_formed(text: str) -> str:

@@ -88,8 +88,9 @@ export class SqliteStore<Db extends SqliteConnection> implements AppDatabase, Ap
       if (this.#transaction === undefined) return;
       this.#transaction.requireUnchanged();
       // The connection would not notice this, but a snapshot would be a copy of the other file.
-      if (inodeOf(this.#path) !== this.#inode)
+      if (inodeOf(this.#path) !== this.#inode) {
         throw new ForeignWrite('another process has removed or replaced it');
+      }
     });
   }
 
