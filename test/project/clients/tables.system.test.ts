@@ -155,13 +155,17 @@ const PYTHON_NAMES = `
 
 describe('the dependencies of the clients', () => {
   const typescript = `${PROJECT}clients/typescript/`;
-  for (const file of readdirSync(typescript)) {
+  const files = readdirSync(typescript, { recursive: true, encoding: 'utf8' });
+  for (const file of files.filter((name) => name.endsWith('.ts'))) {
     it(`typescript/${file} imports only node: modules, split2 and sibling files`, () => {
       const source = readFileSync(typescript + file, 'utf8');
       const imported = [...source.matchAll(/\bfrom '([^']+)'|\bimport\('([^']+)'\)/g)].map(
         (match) => match[1] ?? match[2],
       );
-      const allowed = file === 'kvclient.ts' ? /^(node:|split2$|commander$|\.\/)/ : /^(node:|split2$|\.\/)/;
+      const allowed =
+        file === 'kvclient.ts'
+          ? /^(node:|split2$|commander$|\.\/)/
+          : /^(node:|split2$|\.\/|\.\.\/[\w-]+\.js$)/;
       expect(imported.filter((name) => name === undefined || !allowed.test(name))).to.deep.equal([]);
     });
   }
