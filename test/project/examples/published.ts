@@ -7,7 +7,7 @@ import { buildExample, GO, RUST } from '../clients/native.js';
 import { codeBlocks, markdownFiles, readText } from '../docs/markdown.js';
 
 /** Matches a complete application, with or without an SDK. */
-const APPLICATION = /run_app[( ]|runApp\(|Run(Timed)?App\(|Application\.\w+\(|PAXOS_ADDR/;
+const APPLICATION = /run_app[( ]|runApp\(|Run(Timed)?App\(|Application\.\w+\(|SqliteApp\(|PAXOS_ADDR/;
 
 /** Each application of a page accepts at least one of these. */
 export const PAGE_SAMPLES = ['deposit ann 5', 'withdraw ann 3', 'ann 5', '7A ann', 'pay 17'];
@@ -31,6 +31,7 @@ export const FENCES: Readonly<Record<string, Fence>> = {
   python: interpreted('python3', 'app.py'),
   perl: interpreted('perl', 'app.pl', 'json_pp'),
   js: interpreted('node', 'app.mjs'),
+  ts: interpreted('node', 'app.mts'),
   bash: interpreted('bash', 'app.sh'),
   go: { programs: ['go'], build: (source, into) => [buildExample(GO, source, into)], is_compiled: true },
   rust: {
