@@ -569,8 +569,8 @@ export class Peers {
     const is_first = !this.#last_received.has(from);
     this.#recordReceived(from, MESSAGE_NAMES[type] ?? '');
     // This may be the first message that reveals a basic member. The core must know that before it responds.
-    if (is_first || (type === MessageType.Prepare && !isLeadershipCheck(message.entry)))
-      this.#checkReleases();
+    const is_campaign = type === MessageType.Prepare && !isLeadershipCheck(message.entry);
+    if (is_first || is_campaign) this.#checkReleases();
     if (this.#links.isExcluded(from) && claimsLeadership(message)) return false;
     const is_ahead =
       type === MessageType.Promise && message.committed > this.#options.state.learner.committed;
