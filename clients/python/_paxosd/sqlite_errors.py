@@ -1,7 +1,9 @@
 """Decides whether an exception would occur on every node, so that it may fail only its request."""
 
+import errno
 import sqlite3
 from typing import Literal
+from zoneinfo import ZoneInfoNotFoundError
 
 # "deterministic": it follows from the request and the state. "local": it depends on the machine or the
 # moment. "damage": the database file cannot be trusted.
@@ -9,6 +11,7 @@ type ErrorKind = Literal["deterministic", "local", "damage"]
 
 _DETERMINISTIC_CODES = {
     sqlite3.SQLITE_ERROR,
+    sqlite3.SQLITE_LOCKED,  # a conflict within one connection
     sqlite3.SQLITE_TOOBIG,
     sqlite3.SQLITE_CONSTRAINT,
     sqlite3.SQLITE_MISMATCH,
@@ -16,7 +19,13 @@ _DETERMINISTIC_CODES = {
     sqlite3.SQLITE_RANGE,
 }
 
-_LOCAL_ERRORS = (MemoryError, RecursionError, OSError, ImportError, SystemError)
+# With this text, SQLITE_BUSY refers to the handler's own unfinished statement, and not to another process.
+_OWN_STATEMENT = "SQL statements in progress"
+
+_LOCAL_ERRORS = (MemoryError, RecursionError, ImportError, SystemError, TimeoutError)
+
+# The standard library also raises OSError for invalid input, such as a timestamp, an address or compressed data.
+_INPUT_ERRNOS = {None, errno.EINVAL, errno.EISDIR, errno.ENAMETOOLONG, errno.EOVERFLOW, errno.ERANGE}
 
 
 class RefusedSql(sqlite3.NotSupportedError):
@@ -32,7 +41,8 @@ def result_code_of(error: BaseException) -> int | None:
 def kind_of(error: BaseException | None) -> ErrorKind:
     """Classifies an error, and those that its traceback shows as causes."""
     seen = set()
-    while error is not None and id(error) not in seen:
+    # The context of a misspelt time zone is a missing file or module.
+    while error is not None and id(error) not in seen and not isinstance(error, ZoneInfoNotFoundError):
         seen.add(id(error))
         kind = _own_kind_of(error)
         if kind != "deterministic":
@@ -48,5 +58,8 @@ def _own_kind_of(error: BaseException) -> ErrorKind:
     code = result_code_of(error)
     if code in (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB):
         return "damage"
-    is_local = isinstance(error, _LOCAL_ERRORS) if code is None else code not in _DETERMINISTIC_CODES
+    if code is not None:
+        is_local = code not in _DETERMINISTIC_CODES and _OWN_STATEMENT not in str(error)
+    else:
+        is_local = isinstance(error, _LOCAL_ERRORS) or (isinstance(error, OSError) and error.errno not in _INPUT_ERRNOS)
     return "local" if is_local else "deterministic"

@@ -52,6 +52,12 @@ export class SqliteApp<Db extends SqliteConnection = SqliteConnection> {
   run(): Promise<never> {
     const { handle, options, store } = this.#bind();
     setInterval(() => checkOrExit(store), CHECK_INTERVAL_MS).unref();
+    // Code that a handler has not awaited cannot reach the state, and every replay would end the process again.
+    process.on('unhandledRejection', (error) => {
+      process.stderr.write(
+        `an async function has failed, but handlers must be synchronous: ${describe(error)}\n`,
+      );
+    });
     return runApp(handle, options);
   }
 

@@ -61,6 +61,8 @@ export class GuardedConnection<Db extends SqliteConnection> {
     const known = this.#statements.get(sql);
     if (known !== undefined) return known;
     const statement = this.#prepare(sql) as Statement;
+    // `run` returns the handler's last rowid, and would throw for one that is not a safe integer.
+    statement.setReadBigInts?.(true);
     this.#statements.set(sql, statement);
     return statement;
   }

@@ -16,6 +16,7 @@ export class RefusedSql extends Error {
 const RESULT_CODES: Readonly<Record<number, string>> = {
   1: 'ERROR',
   5: 'BUSY',
+  6: 'LOCKED',
   11: 'CORRUPT',
   18: 'TOOBIG',
   19: 'CONSTRAINT',
@@ -26,8 +27,16 @@ const RESULT_CODES: Readonly<Record<number, string>> = {
   267: 'CORRUPT_VTAB',
 };
 
-/** A statement causes `CORRUPT_VTAB` if it misuses a full-text index, so a rebuild would repeat it. */
-const DETERMINISTIC_CODES = new Set('ERROR TOOBIG CONSTRAINT MISMATCH AUTH RANGE CORRUPT_VTAB'.split(' '));
+/**
+ * A statement causes `CORRUPT_VTAB` if it misuses a full-text index, so a rebuild would repeat it. `LOCKED` is a
+ * conflict within one connection.
+ */
+const DETERMINISTIC_CODES = new Set(
+  'ERROR LOCKED TOOBIG CONSTRAINT MISMATCH AUTH RANGE CORRUPT_VTAB'.split(' '),
+);
+
+/** With this text, `BUSY` refers to the handler's own unfinished statement, and not to another process. */
+const OWN_STATEMENT = 'SQL statements in progress';
 
 const LOCAL_NODE_CODES = new Set([
   'ERR_MEMORY_ALLOCATION_FAILED',
@@ -66,6 +75,7 @@ export function kindOf(error: unknown): ErrorKind {
 function ownKindOf(error: NodeJS.ErrnoException): ErrorKind {
   const code = resultCodeOf(error);
   if (code === 'CORRUPT' || code === 'NOTADB') return 'damage';
+  if (code === 'BUSY' && error.message.includes(OWN_STATEMENT)) return 'deterministic';
   if (code !== undefined) return DETERMINISTIC_CODES.has(code) ? 'deterministic' : 'local';
   const is_exhausted = error instanceof RangeError && EXHAUSTION.test(error.message);
   const is_local = is_exhausted || error.syscall !== undefined || LOCAL_NODE_CODES.has(error.code ?? '');

@@ -104,6 +104,31 @@ function testFailures({ start }: Site): void {
   });
 }
 
+function testMistakes({ start }: Site): void {
+  it("fails only the request for invalid input to a library, and for a conflict with the handler's own query", async () => {
+    const run = await start();
+    await run.handle(insert(2));
+    const steps: Step[] = [
+      { end: 'time-zone' },
+      { end: 'timestamp' },
+      { end: 'gzip' },
+      { abandon: 'select id from t', meanwhile: 'drop table t' },
+      { abandon: 'insert into t values (3), (4) returning id', meanwhile: 'savepoint inner_block' },
+    ];
+    for (const step of steps) expect(await run.handle(step), JSON.stringify(step)).to.equal(FAILED);
+    expect(await run.read(IDS)).to.equal('[[1],[2]]');
+  });
+
+  it('continues after a rowid beyond 2^53, and after a promise that was not awaited', async () => {
+    const run = await start();
+    expect(await run.handle({ sql: ['insert into t values (1234567890123456789)'], rejects: true })).to.equal(
+      '[]',
+    );
+    await run.commit();
+    expect(await run.read({ sql: ['select count(*) from t'] })).to.equal('[[2]]');
+  });
+}
+
 function testSql({ start }: Site): void {
   it('refuses SQL that is not replicated, with a remedy', async () => {
     const refused = {
@@ -285,6 +310,7 @@ for (const probe of PROBES) {
     const startApp = useRuns();
 
     testFailures(site);
+    testMistakes(site);
     testSql(site);
     testMigrations(site);
     testDamage(site);

@@ -1,11 +1,14 @@
 """Like probe.ts: `python3 probe.py MIGRATIONS`."""
 
+import gzip
 import json
 import os
 import sqlite3
 import sys
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
+from zoneinfo import ZoneInfo
 
 from paxosd_client import AppError, AppRequest, SqliteApp
 
@@ -36,7 +39,15 @@ def handle(db: sqlite3.Connection, value: str, request: AppRequest) -> Any:
                 raise
     if "abandon" in step:
         abandoned.append(db.execute(step["abandon"]))
+    if "meanwhile" in step:
+        db.execute(step["meanwhile"])
     match step.get("end"):
+        case "time-zone":
+            return str(ZoneInfo("Europe/Pariss"))
+        case "timestamp":
+            return str(datetime.fromtimestamp(1.8e18, UTC))
+        case "gzip":
+            return gzip.decompress(b"plain text").decode()
         case "reject":
             raise AppError("rejected")
         case "throw":

@@ -4,6 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
+import { gunzipSync } from 'node:zlib';
 import BetterDatabase from 'better-sqlite3';
 import { AppError, SqliteApp, type TimedRequest } from '../../../../clients/typescript/index.js';
 
@@ -18,7 +19,20 @@ export interface Step {
   readonly call?: Step;
   /** Begins this query, and reads only one row. */
   readonly abandon?: string;
-  readonly end?: 'reject' | 'throw' | 'number' | 'huge' | 'recurse' | 'missing-file';
+  /** Executes this statement while that query is unfinished. */
+  readonly meanwhile?: string;
+  /** Leaves a rejected promise behind. Python ignores it. */
+  readonly rejects?: true;
+  readonly end?:
+    | 'time-zone'
+    | 'timestamp'
+    | 'gzip'
+    | 'reject'
+    | 'throw'
+    | 'number'
+    | 'huge'
+    | 'recurse'
+    | 'missing-file';
 }
 
 const [driver, migrations = '[]'] = process.argv.slice(2);
@@ -56,7 +70,15 @@ function handle(db: DatabaseSync, value: string, request: TimedRequest): string 
     }
   }
   if (step.abandon) db.prepare(step.abandon).iterate().next();
+  if (step.meanwhile) db.exec(step.meanwhile);
+  if (step.rejects) void Promise.reject(new Error('not awaited'));
   switch (step.end) {
+    case 'time-zone':
+      return new Date(0).toLocaleString('en', { timeZone: 'Europe/Pariss' });
+    case 'timestamp':
+      return new Date(1.8e18).toISOString();
+    case 'gzip':
+      return gunzipSync('plain text').toString();
     case 'reject':
       throw new AppError('rejected');
     case 'throw':
