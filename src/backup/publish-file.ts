@@ -22,7 +22,7 @@ export function publish(draft: string, target: string, published: string[] = [])
 
 export function requireAbsent(path: string): void {
   if (lstatSync(path, { throwIfNoEntry: false }) !== undefined) {
-    throw new KeepError('exists', `cannot restore: ${path} exists. Choose another name, or move it away`);
+    throw new KeepError('exists', `${path} exists. Choose another name, or move it away`);
   }
 }
 

@@ -1,7 +1,7 @@
 import { DRAIN_TIMEOUT_MS } from '../../app/calls/calls.js';
 import type { RolloutState } from '../../app/upgrade/rollout-state.js';
 import type { Log, LogLevel } from '../../common/logging.js';
-import type { Agent } from '../../index.js';
+import type { Agent, AgentStatus } from '../../index.js';
 import type { NodeFlags } from '../arguments/node-flags.js';
 import { proxySettings, type ProxyFlags } from '../arguments/proxy-flags.js';
 import { programStop_ms } from '../arguments/supervision-flags.js';
@@ -52,8 +52,23 @@ export const reportLog: Log<string> = (level, code, text) => {
   if (level !== 'debug') reportToCluster({ report: 'log', level, code, text });
 };
 
-/** Reports the state of the application version now, and after each change. */
-export function reportVersion(agent: Pick<Agent, 'status' | 'catch_up'>): void {
+/** An application that has not requested the log after this time is reported, with the reason. */
+const SLOW_START_MS = 10_000;
+
+/** The report of a node whose version is active, or the first one, if it must also have a working application. */
+function startReport({ ready, app }: AgentStatus, waited_ms: number): VersionReport {
+  if (ready || !('saves' in app) || app.obstacle === null) return { is_active: ready, blocked: null };
+  const failure = app.has_failed === true ? `the application ${app.last_end}` : undefined;
+  const cause = failure ?? (app.done === null && waited_ms >= SLOW_START_MS ? app.obstacle : undefined);
+  return { is_active: false, blocked: cause === undefined ? null : { cause, remedies: [] } };
+}
+
+/**
+ * Reports the state of the application version now, and after each change. With `awaits_app`, a version counts as
+ * active only while the node is ready.
+ */
+export function reportVersion(agent: Pick<Agent, 'status' | 'catch_up'>, awaits_app: boolean): void {
+  const began_ms = performance.now();
   // Until the entries in its journal are committed, the node may not know the active version.
   const { accepted } = agent.status.entries;
   let reported = '';
@@ -62,7 +77,11 @@ export function reportVersion(agent: Pick<Agent, 'status' | 'catch_up'>): void {
     const blocked =
       rollout?.state === 'blocked' ? (rollout.advice ?? { cause: rollout.reason, remedies: [] }) : null;
     const is_active = rollout === undefined && entries.chosen >= accepted;
-    const report = { report: 'version', is_active, blocked } as const;
+    const state =
+      is_active && awaits_app
+        ? startReport(agent.status, performance.now() - began_ms)
+        : { is_active, blocked };
+    const report = { report: 'version', ...state } as const;
     if (JSON.stringify(report) !== reported) reportToCluster(report);
     reported = JSON.stringify(report);
   };

@@ -141,12 +141,13 @@ async function watchLoop(
   { key }: ClusterFlags,
   program: ProgramWatch,
   cluster: ClusterOptions,
+  is_new: boolean,
 ): Promise<WatchLoop> {
   const credentials = key === undefined ? undefined : ownCredentials(await readKeyring(key), 'operate');
   cluster.announce(
     'Each edit of the application restarts the cluster with its data. To start without that, add --reset.',
   );
-  return new WatchLoop({ program, cluster, credentials });
+  return new WatchLoop({ program, cluster, credentials, is_new });
 }
 
 async function runCluster(flags: ClusterFlags, has_default_directory: boolean): Promise<Exit> {
@@ -167,7 +168,8 @@ async function runCluster(flags: ClusterFlags, has_default_directory: boolean): 
       `${plans.length === 1 ? 'directory of 1 node' : `directories of ${plans.length} nodes`} ` +
       `in ${flags.dataDir}.`,
   );
-  const cluster = program === undefined ? new Cluster(options) : await watchLoop(flags, program, options);
+  const cluster =
+    program === undefined ? new Cluster(options) : await watchLoop(flags, program, options, !exists);
   ignoreOtherSignals(announce);
   onStopSignals(
     (signal) => {

@@ -211,7 +211,7 @@ async function start(
   stop.started();
   manager?.started();
   progress.follow(() => taskOf(agent.catch_up));
-  if (flags.supervised && flags.app !== undefined) reportVersion(agent);
+  if (flags.supervised && flags.app !== undefined) reportVersion(agent, flags.reportLog === true);
   if (flags.supervised) reportToCluster({ report: 'started' });
   return ended;
 }

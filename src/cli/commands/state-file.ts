@@ -59,6 +59,8 @@ export function stateRequest({
   return { file, app, version, entry };
 }
 
+const MAX_ERROR_LINES = 50;
+
 export async function writeState(backup: RecoverySource, request: StateRequest): Promise<void> {
   const { file } = request;
   if (hasProgram({ source: backup })) {
@@ -66,16 +68,18 @@ export async function writeState(backup: RecoverySource, request: StateRequest):
       '--state: this is the data of a --keep cluster. Use "paxosd restore --directory"',
     );
   }
+  // A replay repeats the stack of every request that has failed, so the output is shown only to explain a failure.
+  const errors: string[] = [];
+  const log: Log = (_level, code, text, details) => {
+    if (code !== 'app-output' || details?.['stream'] !== 'stderr') return;
+    if (errors.push(text) > MAX_ERROR_LINES) errors.shift();
+  };
   const { entry, is_unverified } = await withScratch(dirname(file), (scratch) =>
     exportState(backup, request, scratch, log),
   ).catch((error: unknown) => {
+    for (const line of errors) standardError.write(`${line}\n`);
     throw new CommandFailure(`cannot write ${file}: ${describeError(error)}`);
   });
   if (is_unverified) print(`Two replays were not compared: ${NOT_COMPARED_REASON}.\n`);
   print(`${file} contains the state after entry ${entry.toLocaleString('en')}.\n`);
 }
-
-/** Prints only the application's errors, which explain a failure. */
-const log: Log = (_level, code, text, details) => {
-  if (code === 'app-output' && details?.['stream'] === 'stderr') standardError.write(`${text}\n`);
-};

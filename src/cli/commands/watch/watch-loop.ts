@@ -3,9 +3,11 @@
  *
  * All nodes stop together, so the old version saves its state and the new one loads it, without a rollout. A version
  * that has to replay the log may contradict earlier responses. An operator would have to confirm that with
- * `paxosd rewrite`, and this loop does so itself, because a developer's edits are meant to change responses.
+ * `paxosd rewrite`. This loop does so itself if it has created the cluster, because a developer's edits are meant to
+ * change responses.
  *
- * Invariant: it deletes no data. A version that cannot start from the data stays blocked until the next edit.
+ * Invariant: it loses no data that existed before it started. A version that cannot start from the data stays blocked
+ * until the next edit.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { postponeCleanupUntilExit } from '../../../backup/cleanup-on-signal.js';
@@ -32,6 +34,8 @@ export interface WatchLoopOptions {
   readonly program: ProgramWatch;
   readonly cluster: ClusterOptions;
   readonly credentials: Credentials | undefined;
+  /** Whether this command has created the data directories. */
+  readonly is_new: boolean;
 }
 
 export class WatchLoop {
@@ -104,11 +108,13 @@ export class WatchLoop {
     });
   }
 
-  async #onBlocked({ cause, remedies }: Blockage, leader: Address, signal: AbortSignal): Promise<void> {
-    const { program, cluster } = this.#options;
+  async #onBlocked(blockage: Blockage, leader: Address, signal: AbortSignal): Promise<void> {
+    const { program, cluster, is_new } = this.#options;
+    const { cause, remedies } = blockage;
     // A node restarts a crashed application by itself, and may find an edit that this loop has yet to see.
     if (!(await program.isUnchanged())) return;
     const entry = remedies.find((remedy) => remedy.kind === 'rewrite')?.entry;
+    if (entry !== undefined && !is_new) return cluster.onBlocked(blockage, leader);
     const failure = entry === undefined ? cause : await this.#rewrite(entry, leader, signal);
     if (failure === undefined || signal.aborted) return;
     cluster.announce(

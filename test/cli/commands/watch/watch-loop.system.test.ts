@@ -42,13 +42,11 @@ describe('paxosd cluster --watch', function () {
     await rename(path('draft'), path('app', 'main.mjs'));
   }
 
+  const launchWatch = (...flags: readonly string[]): Program =>
+    launch([...args, '--app', `'${process.execPath}' '${path('app', 'main.mjs')}'`, ...flags]);
+
   async function watching(...flags: readonly string[]): Promise<Program> {
-    const cluster = launch([
-      ...args,
-      '--app',
-      `'${process.execPath}' '${path('app', 'main.mjs')}'`,
-      ...flags,
-    ]);
+    const cluster = launchWatch(...flags);
     await printed(cluster, 'Ctrl-C stops all nodes');
     return cluster;
   }
@@ -62,7 +60,7 @@ describe('paxosd cluster --watch', function () {
     return (await client.request(value).finally(() => client.close())).value;
   }
 
-  it('retains the requests for a version with other responses, and deletes them with --reset', async () => {
+  it('retains the requests for a version with other responses, asks before it rewrites older data, and deletes them with --reset', async () => {
     await edit(sourceOf('return `old ${seen.push(value)}`;'));
     const cluster = await watching();
     expect(await request('a')).to.equal('old 1');
@@ -74,8 +72,14 @@ describe('paxosd cluster --watch', function () {
     expect(await request('b')).to.equal('new 2');
     expect(await cluster.end('SIGINT')).to.deep.equal({ code: 0, signal: null });
 
+    await edit(sourceOf('return `newer ${seen.push(value)}`;'));
+    const later = launchWatch();
+    await printed(later, ' rewrite ');
+    expect(later.stdout).not.to.include('Its results replace the earlier ones');
+    expect(await later.end('SIGINT')).to.deep.equal({ code: 0, signal: null });
+
     expect((await watching('--reset')).stdout).to.include(`Deleted ${path('data', `node-${port}`)}.`);
-    expect(await request('c')).to.equal('new 1');
+    expect(await request('c')).to.equal('newer 1');
   });
 
   it('shows the error of a broken edit once, continues with the next, and reports a stored clock', async () => {
@@ -95,6 +99,16 @@ describe('paxosd cluster --watch', function () {
       await request('c');
       return cluster.stdout.includes('The application is not deterministic.') || undefined;
     });
+  });
+
+  it('does not announce a first version that cannot start', async () => {
+    await edit("throw new Error('a mistake');");
+    const cluster = launchWatch();
+    await printed(cluster, 'This version cannot serve requests: the application exited with code 1');
+    expect(cluster.stdout).not.to.include('Try in another terminal');
+    await edit(sourceOf('return value;'));
+    await printed(cluster, 'The new version is active.');
+    expect(await request('a')).to.equal('a');
   });
 
   it('refuses a command without files', async () => {
