@@ -114,7 +114,10 @@ export class WatchLoop {
     // A node restarts a crashed application by itself, and may find an edit that this loop has yet to see.
     if (!(await program.isUnchanged())) return;
     const entry = remedies.find((remedy) => remedy.kind === 'rewrite')?.entry;
-    if (entry !== undefined && !is_new) return cluster.onBlocked(blockage, leader);
+    if (entry !== undefined && !is_new) {
+      cluster.onBlocked(blockage, leader);
+      return;
+    }
     const failure = entry === undefined ? cause : await this.#rewrite(entry, leader, signal);
     if (failure === undefined || signal.aborted) return;
     cluster.announce(
