@@ -2,7 +2,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { errorCode } from '../common/errors.js';
-import { readWholeText } from '../common/file-io.js';
+import { readLimitedFile } from '../common/limited-file.js';
 import { watchFiles, type FileWatchOptions } from './file-watch.js';
 import { readKeyText } from './key-file.js';
 import { CERTIFICATES } from './credentials-file.js';
@@ -13,6 +13,9 @@ export interface CertificateFiles {
   readonly cert: string;
   readonly key: string;
 }
+
+/** A chain has a few kilobytes, and TLS clients accept about 100. */
+const MAX_CHAIN_BYTES = 1024 * 1024;
 
 /** Warn this long before expiry, so that the operator has time to renew the certificate. */
 const EXPIRY_WARNING_MS = 14 * 24 * 3_600_000;
@@ -154,7 +157,8 @@ export async function readCertificates(path: string): Promise<string> {
 }
 
 async function readPublic(path: string): Promise<string> {
-  return readWholeText(path).catch((error: unknown) => {
+  const bytes = await readLimitedFile(path, MAX_CHAIN_BYTES).catch((error: unknown) => {
     throw new KeyFileError(`cannot read ${path} (${String(error)})`);
   });
+  return bytes.toString();
 }

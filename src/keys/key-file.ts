@@ -54,7 +54,9 @@ export async function readKeyText(path: string): Promise<string> {
     if (exposure !== undefined) throw new KeyFileError(exposure);
     const buffer = Buffer.alloc(MAX_FILE_BYTES + 1);
     const length = await readFully(file.fd, buffer, 0);
-    if (length > MAX_FILE_BYTES) throw new KeyFileError(`${path} is too large for a key file`);
+    if (length > MAX_FILE_BYTES) {
+      throw new KeyFileError(`${path} is too large for a key file (the limit is ${MAX_FILE_BYTES} bytes)`);
+    }
     return decodeTextFile(buffer.subarray(0, length), (fault) => new KeyFileError(`${path} ${fault}`));
   } catch (error) {
     throw error instanceof KeyFileError ? error : unusable(path, 'read', error);

@@ -3,7 +3,8 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 
 import { describeError, hasCode } from '../common/errors.js';
-import { pathExists, readWholeFile } from '../common/file-io.js';
+import { pathExists } from '../common/file-io.js';
+import { readLimitedFile } from '../common/limited-file.js';
 import { decodeTextFile } from '../common/text-file.js';
 import { splitWords } from '../process/shell-words.js';
 import { StoreError } from './object-store.js';
@@ -142,12 +143,15 @@ function mayExist(path: string): boolean {
   }
 }
 
+/** Enough for hundreds of profiles with session tokens. */
+const MAX_FILE_BYTES = 1024 * 1024;
+
 /**
  * Reads the format of `~/.aws/credentials`, also with the syntax of shell variables, or the JSON of
  * `credential_process`.
  */
 async function fromFile(path: string, profile: string): Promise<S3Credentials> {
-  const bytes = await readWholeFile(path).catch((error: unknown) => {
+  const bytes = await readLimitedFile(path, MAX_FILE_BYTES).catch((error: unknown) => {
     throw unavailable(describeError(error));
   });
   const text = decodeTextFile(bytes, (fault) => unavailable(`${path} ${fault}`));

@@ -2,8 +2,11 @@
  * Reads files in the format of systemd's `EnvironmentFile` (systemd.exec(5)). Unlike a shell, systemd expands
  * nothing, takes quotes only at the start of a value, and ignores a line that is not an assignment.
  */
-import { readFileSync } from 'node:fs';
 import { describeError, hasCode } from '../common/errors.js';
+import { readLimitedFileSync } from '../common/limited-file.js';
+
+/** Twice the largest variable that Linux passes to a program. The primary parses the file in one tick. */
+const MAX_FILE_BYTES = 256 * 1024;
 
 const QUOTED = String.raw`'([^']*)'?|"((?:\\[^]|[^"\\])*)"?`;
 
@@ -44,7 +47,7 @@ export function readEnvironmentFiles(files: readonly string[]): Record<string, s
 function textOf(file: string): string {
   const path = file.replace(/^-/, '');
   try {
-    return readFileSync(path, 'utf8');
+    return readLimitedFileSync(path, MAX_FILE_BYTES).toString();
   } catch (error) {
     if (path !== file && hasCode(error, 'ENOENT')) return '';
     throw new Error(`cannot read the environment file ${path}: ${describeError(error)}`, { cause: error });

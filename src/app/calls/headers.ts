@@ -1,7 +1,10 @@
 import { validateHeaderName, validateHeaderValue } from 'node:http';
 import { describeError } from '../../common/errors.js';
-import { readWholeFile } from '../../common/file-io.js';
+import { readLimitedFile } from '../../common/limited-file.js';
 import { decodeTextFile } from '../../common/text-file.js';
+
+/** Servers accept no larger head. The file is parsed for each call. */
+const MAX_FILE_BYTES = 64 * 1024;
 
 /** Headers that paxosd derives from the URL, the value and the call. They cannot be overridden. */
 const OWN = new Set([
@@ -23,7 +26,7 @@ export type Headers = Readonly<Record<string, readonly string[]>>;
  * A file without headers only causes a warning: it is read again for each call, so it may be filled later.
  */
 export async function readHeaders(file: string, warn?: (text: string) => void): Promise<Headers> {
-  const bytes = await readWholeFile(file).catch((error: unknown) => {
+  const bytes = await readLimitedFile(file, MAX_FILE_BYTES).catch((error: unknown) => {
     throw new Error(`--headers: cannot read the file: ${describeError(error)}`);
   });
   const text = decodeTextFile(bytes, (fault) => new Error(`--headers: ${file} ${fault}`));
@@ -33,7 +36,9 @@ export async function readHeaders(file: string, warn?: (text: string) => void): 
     const [, name = '', value = ''] = /^([^:\s]+):(.*)$/.exec(line) ?? [];
     const fault = faultOf(name, value.trim());
     if (fault !== undefined) throw new Error(`--headers: ${file}, line ${i + 1}: ${fault}`);
-    headers.set(name.toLowerCase(), [...(headers.get(name.toLowerCase()) ?? []), value.trim()]);
+    const values = headers.get(name.toLowerCase()) ?? [];
+    values.push(value.trim());
+    headers.set(name.toLowerCase(), values);
   }
   if (headers.size === 0) {
     warn?.(

@@ -4,8 +4,8 @@ import { promisify } from 'node:util';
 import { constants, gunzip, gzip } from 'node:zlib';
 import { isCompressible } from '../../common/compressible.js';
 import { describeError, hasCode } from '../../common/errors.js';
-import { readWholeFile } from '../../common/file-io.js';
-import { secretInKeyFile } from '../../server/backup/key-file.js';
+import { readLimitedFile } from '../../common/limited-file.js';
+import { MAX_KEY_FILE_BYTES, secretInKeyFile } from '../../server/backup/key-file.js';
 
 /** An encrypted object consists of MAGIC, the key's id, a salt, the ciphertext and the tag. */
 const MAGIC = Buffer.from('PXB1');
@@ -47,7 +47,7 @@ export class WrongKey extends DamagedObject {}
 
 export async function readBackupKey(path: string | undefined): Promise<BackupKey | undefined> {
   if (path === undefined) return undefined;
-  const bytes = await readWholeFile(path).catch((error: unknown) => {
+  const bytes = await readLimitedFile(path, MAX_KEY_FILE_BYTES).catch((error: unknown) => {
     // A user may pass the key in place of its file, and a backup key has no prefix by which to recognize it.
     const cause = describeError(error).replaceAll(` '${path}'`, '');
     throw new Error(`cannot read the backup key: ${cause}. The setting must name a file, not the key itself`);

@@ -2,9 +2,12 @@
  * Reads the file of `--run-environment`. It has the output of `env -0`, which needs no quoting, so a service
  * manager can evaluate the program's variables by its own rules.
  */
-import { readFileSync } from 'node:fs';
 import { describeError } from '../../common/errors.js';
+import { readLimitedFileSync } from '../../common/limited-file.js';
 import { OptionError } from '../../index.js';
+
+/** By default, Linux starts no program with a larger environment. */
+const MAX_FILE_BYTES = 2 * 1024 * 1024;
 
 /** No message quotes the file, because any value may be a secret. */
 export function readRunEnvironment(path: string): Record<string, string> {
@@ -24,7 +27,7 @@ export function readRunEnvironment(path: string): Record<string, string> {
 
 function textOf(path: string): string {
   try {
-    return readFileSync(path, 'utf8');
+    return readLimitedFileSync(path, MAX_FILE_BYTES).toString();
   } catch (error) {
     throw new OptionError(
       `--run-environment: cannot read ${path}: ${describeError(error)}. If the node has a unit, start it with systemctl`,

@@ -51,7 +51,11 @@ export async function readSettings(path: string): Promise<Setting[]> {
 
 /** Parses the contents of the configuration file `path`, which need not exist yet. */
 export async function settingsIn(bytes: Buffer, path: string): Promise<Setting[]> {
-  if (bytes.length > MAX_FILE_BYTES) throw new OptionError(`${path} is too large for a configuration file`);
+  if (bytes.length > MAX_FILE_BYTES) {
+    throw new OptionError(
+      `${path} is too large for a configuration file (the limit is ${MAX_FILE_BYTES} bytes)`,
+    );
+  }
   const text = decodeTextFile(bytes, (fault) => new OptionError(`${path} ${fault}`));
   for (const [i, line] of text.split('\n').entries()) {
     const fault = faultOfLine(line);

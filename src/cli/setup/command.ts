@@ -5,14 +5,10 @@
  * machine, or from the files of an earlier attempt. The rest is common (`install.ts`). The result is the same as
  * that of the manual steps, so it stores no state of its own.
  */
-import { createReadStream } from 'node:fs';
 import { isAbsolute, resolve } from 'node:path';
-import { buffer } from 'node:stream/consumers';
 import { isatty } from 'node:tty';
 import { Option, type Command } from 'commander';
-import { describeError } from '../../common/errors.js';
 import { pathExists } from '../../common/file-io.js';
-import { decodeTextFile } from '../../common/text-file.js';
 import { OptionError } from '../../index.js';
 import { isWildcard } from '../../net/common/hosts.js';
 import { hideOutput } from '../commands/key.js';
@@ -35,6 +31,7 @@ import {
 } from './remote/commands.js';
 import { createCluster } from './remote/create.js';
 import { withMachines } from './remote/session.js';
+import { readImport } from './import-input.js';
 import { decodeInstallation, encodeInstallation, readInstallation } from './transfer.js';
 
 const EXAMPLES = `
@@ -150,7 +147,7 @@ async function runSetup(
       flags,
     );
   }
-  const installation = decodeInstallation(name, await readInput(flags.import));
+  const installation = decodeInstallation(name, await readImport(flags.import));
   await requireSystemd(name);
   return install(program, 'join', installation, flags);
 }
@@ -191,20 +188,6 @@ function settingOption(model: Option): Option {
     }
     return `${resolve(text)}/`;
   });
-}
-
-async function readInput(file: string): Promise<string> {
-  if (file === '-' && isatty(0)) {
-    throw new OptionError(
-      '--import: standard input is a terminal. Pipe the output of --export into this command',
-    );
-  }
-  const bytes = await buffer(file === '-' ? process.stdin : createReadStream(file)).catch(
-    (error: unknown) => {
-      throw new OptionError(`--import: cannot read ${file}: ${describeError(error)}`);
-    },
-  );
-  return decodeTextFile(bytes, (fault) => new OptionError(`--import: the input ${fault}`));
 }
 
 async function exportInstallation(program: Command, name: string): Promise<void> {

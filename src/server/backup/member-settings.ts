@@ -1,12 +1,12 @@
 import { createHash } from 'node:crypto';
-import { readWholeFile } from '../../common/file-io.js';
+import { readLimitedFile } from '../../common/limited-file.js';
 import { knownLeader } from '../../core/liveness/election.js';
 import type { AgentState } from '../../core/state/state.js';
 import { idOfAgent, type AgentIndex } from '../../core/types/ids.js';
 import { indexOf, memberAt } from '../../core/types/membership.js';
 import type { Greeting } from '../../core/types/message.js';
 import type { AgentOptions } from '../../options/options.js';
-import { secretInKeyFile } from './key-file.js';
+import { MAX_KEY_FILE_BYTES, secretInKeyFile } from './key-file.js';
 import type { BackupProblem } from './status.js';
 
 /** The backup flags on which all members must agree, because any of them may lead. */
@@ -49,7 +49,7 @@ export class MemberSettings {
   async open(): Promise<void> {
     const { key_file } = this.options.backup ?? {};
     if (key_file === undefined) return;
-    const secret = await readWholeFile(key_file)
+    const secret = await readLimitedFile(key_file, MAX_KEY_FILE_BYTES)
       .then((bytes) => secretInKeyFile(bytes, key_file))
       .catch(() => '');
     this.#own = { ...this.#own, key: digest(`paxosd-backup-key ${secret}`) };
