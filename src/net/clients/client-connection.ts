@@ -34,6 +34,7 @@ import {
 } from '../../core/types/message.js';
 import { type Role } from '../../keys/roles.js';
 import type { Decoded } from '../../wire/codec/codec.js';
+import { MAX_CLIENT_ITEMS } from '../../wire/codec/item-count.js';
 import { MessageReader } from '../../wire/stream/message-reader.js';
 import type { Encoded, MessageWriter } from '../../wire/bytes/message-writer.js';
 import type { Access } from '../common/access.js';
@@ -107,6 +108,8 @@ export interface ConnectionContext {
   readonly budget: OutputBudget;
   readonly admission: AdmissionControl<ClientConnection>;
   readonly large_messages: LargeMessageLimiter<ClientConnection>;
+  /** False for an application, whose responses have lists, and must be read in the same way in every replay. */
+  readonly isClient: (connection: ClientConnection) => boolean;
   /** Storage for request values that stay in memory. */
   readonly request_slab: Slab;
   /** Shared buffer for outgoing lines. */
@@ -432,7 +435,7 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
 
   /** Handles the oldest waiting message and returns its length. */
   handleNext(): number {
-    const taken = this.#input.take();
+    const taken = this.#input.take(this.#context.isClient(this) ? MAX_CLIENT_ITEMS : Infinity);
     if (taken === undefined) return 0;
     this.#fresh = false;
     if (this.waiting === 0 && !this.#held_up && this.#socket.isPaused()) this.#socket.resume();

@@ -468,6 +468,7 @@ class Listener implements ClientListener {
       budget: this.#budget,
       admission: this.#admission,
       large_messages: this.#large_messages,
+      isClient: (connection) => this.#options.admission?.isExempt(connection) === false,
       request_slab: this.#request_slab,
       write_buffer: this.#write_buffer,
       tick: this.#tick,

@@ -47,7 +47,7 @@ export function nestsTooDeep(text: string): boolean {
 /**
  * Returns the offset of the closing quote, or −1. Searches from quote to quote, because values can be long.
  */
-function closingQuote(text: string, opening: number): number {
+export function closingQuote(text: string, opening: number): number {
   let closing = text.indexOf('"', opening + 1);
   while (closing >= 0 && isEscaped(text, closing)) closing = text.indexOf('"', closing + 1);
   return closing;

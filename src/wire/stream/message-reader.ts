@@ -3,6 +3,7 @@ import type { TypeToNode } from '../bytes/message-template.js';
 import { InputReader, type RawMessage } from '../bytes/raw-reader.js';
 import type { Slab } from '../bytes/slab.js';
 import { decodeMessage, type Decoded } from '../codec/codec.js';
+import { hasMoreItems } from '../codec/item-count.js';
 import { Opening } from './opening.js';
 import { isOpenObject, TextScanner, type Fault, type Found } from './scanner.js';
 
@@ -26,6 +27,12 @@ export interface MessageReaderOptions {
 export interface ReadResult {
   readonly decoded: Decoded;
   readonly length: number;
+}
+
+function decodeWithin(text: string, max_items: number): Decoded {
+  if (!hasMoreItems(text, max_items)) return decodeMessage(text);
+  const why = `more than ${max_items} fields and array elements; send the data as a string in request.value`;
+  return { ok: false, code: 'malformed', text: why, request: NO_REQUEST };
 }
 
 /**
@@ -156,12 +163,13 @@ export class MessageReader {
     this.#next = 0;
   }
 
-  /** Removes and returns the oldest queued message. */
-  take(): ReadResult | undefined {
+  /** Removes and returns the oldest queued message. One with more than `max_items` is not parsed. */
+  take(max_items = Infinity): ReadResult | undefined {
     const oldest = this.#waiting[this.#next++];
     if (this.#next >= this.#waiting.length) this.clear();
     if (oldest === undefined) return undefined;
-    if (typeof oldest === 'string') return { decoded: decodeMessage(oldest), length: oldest.length };
+    if (typeof oldest === 'string')
+      return { decoded: decodeWithin(oldest, max_items), length: oldest.length };
     if ('code' in oldest) {
       return { decoded: { ok: false, ...oldest, request: NO_REQUEST }, length: oldest.text.length };
     }

@@ -179,6 +179,13 @@ describe('integration: invalid input', function () {
     expect(await refusals(raw, ['['.repeat(100_000), deep])).to.eql(['malformed', 'malformed']);
   });
 
+  it('a message with thousands of items is rejected as malformed, and the connection stays usable', async () => {
+    const { raw } = await cluster().session();
+    raw.send({ type: 7, request: { no: 1, value: 'x' }, unknown: Array.from({ length: 5000 }, () => ({})) });
+    expect((await raw.next()).error).to.match(/^malformed: more than 4096 fields/);
+    expect((await raw.request(1, ','.repeat(5000)).next()).value).to.have.length(5000);
+  });
+
   it('row 71: unusual characters are echoed unchanged, and lone surrogates and invalid UTF-8 are rejected', async () => {
     const { raw } = await cluster().session();
     const values = ['', '\0', '\u2028\u2029', '😀 ß', '{"type":15}', '\u001b[2J', '__proto__'];
