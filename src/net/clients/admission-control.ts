@@ -33,7 +33,7 @@ const RESUMED_AT_REQUESTS = 1536;
 export interface InputSource {
   /** Number of waiting messages. */
   readonly waiting: number;
-  /** Handles the oldest message and returns its length. */
+  /** Handles the oldest message and returns its cost: its length, or more if it causes further work. */
   handleNext(): number;
 }
 

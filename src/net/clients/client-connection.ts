@@ -130,6 +130,15 @@ export interface ConnectionContext {
   readonly onAuthenticated?: (connection: ClientConnection) => boolean;
 }
 
+/** Recording an alarm or a call takes about as long as handling a small message. */
+const ACTION_COST_BYTES = 512;
+
+function actionsIn(decoded: Decoded): number {
+  if (!decoded.ok || decoded.message.type !== MessageType.AppResponse) return 0;
+  const { later, call } = decoded.message;
+  return (later?.length ?? 0) + (call?.length ?? 0);
+}
+
 /** A connection is `writable` while its buffered output is below this. A stream may add one batch on top. */
 const WRITABLE_BELOW_BYTES = 256 * 1024;
 
@@ -433,7 +442,7 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
     return this.#input.waiting;
   }
 
-  /** Handles the oldest waiting message and returns its length. */
+  /** Handles the oldest waiting message and returns its cost, in bytes. */
   handleNext(): number {
     const taken = this.#input.take(this.#context.isClient(this) ? MAX_CLIENT_ITEMS : Infinity);
     if (taken === undefined) return 0;
@@ -443,7 +452,7 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
     else this.#receive(taken.decoded);
     if (this.#input.is_foreign) this.close();
     if (this.waiting === 0 && this.#input_over) this.#inputEnded();
-    return taken.length;
+    return taken.length + ACTION_COST_BYTES * actionsIn(taken.decoded);
   }
 
   /** Before authentication, pauses while messages are waiting and charges partial ones to the budget. */
