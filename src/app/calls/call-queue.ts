@@ -1,3 +1,4 @@
+import { SegmentedMap } from '../../common/segmented-map.js';
 import { Heap, type HeapElement } from '../../core/collections/heap.js';
 import { BEGUN_BEFORE, type PendingCall } from '../../core/types/pending-action.js';
 import type { SystemEntry } from '../../core/types/system-entry.js';
@@ -46,7 +47,7 @@ export interface Attempt extends HeapElement {
 export class CallQueue {
   readonly limits: CallLimits;
   /** Oldest first. */
-  readonly #open = new Set<Attempt>();
+  readonly #open = new SegmentedMap<Attempt, Attempt>();
   readonly #busy = new Set<Attempt>();
   readonly #first_attempts = newHeap();
   readonly #retries = newHeap();
@@ -106,7 +107,7 @@ export class CallQueue {
       proposed: undefined,
       heap_index: 0,
     };
-    this.#open.add(attempt);
+    this.#open.set(attempt, attempt);
     if (this.#isRepeated(call)) this.#pushRetry(attempt, now_ms);
     else if (this.target !== undefined) this.#first_attempts.push(attempt);
     return attempt;

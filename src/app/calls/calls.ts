@@ -28,6 +28,7 @@ import type { After } from '../../common/platform.js';
 import { CallRun } from './call-run.js';
 import { Counters } from '../../common/counters.js';
 import { limitedLog, printable, type Log } from '../../common/logging.js';
+import { SegmentedMap } from '../../common/segmented-map.js';
 import { SLICE_ITEMS } from '../../common/slices.js';
 import { CallQueue, type Attempt, type CallEntry } from './call-queue.js';
 import {
@@ -108,7 +109,7 @@ export class Calls {
   readonly #options: CallsOptions;
   readonly #log: Log;
   readonly #queues = new Map<string, CallQueue>();
-  readonly #attempts = new Map<string, Attempt>();
+  readonly #attempts = new SegmentedMap<string, Attempt>();
   /** Attempts that are running or whose outcome is not logged yet. */
   readonly #busy = new Set<Attempt>();
   /** Time of the next full scan of the pending calls. */

@@ -17,6 +17,7 @@
  */
 import { createHash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
+import { SegmentedMap } from '../../common/segmented-map.js';
 import { SLICE_ITEMS } from '../../common/slices.js';
 import { Heap, type HeapElement } from '../../core/collections/heap.js';
 import type { Entry } from '../../core/types/ids.js';
@@ -59,15 +60,15 @@ interface Deadline extends HeapElement {
 
 export class PendingActions {
   /** By key, in request order. */
-  readonly #open = new Map<string, PendingAction>();
+  readonly #open = new SegmentedMap<string, PendingAction>();
   /** By value. There is at most one alarm per value. */
-  readonly #alarms = new Map<string, Deadline>();
-  readonly #calls = new Map<string, PendingCall>();
+  readonly #alarms = new SegmentedMap<string, Deadline>();
+  readonly #calls = new SegmentedMap<string, PendingCall>();
   /** By entry. Only responses of this run are included, because a snapshot omits completed actions. */
-  readonly #responses = new Map<number, ResponseActions>();
+  readonly #responses = new SegmentedMap<number, ResponseActions>();
   #bytes = 0;
   /** By key, for the calls that have one. */
-  readonly #call_deadlines = new Map<string, Deadline>();
+  readonly #call_deadlines = new SegmentedMap<string, Deadline>();
   readonly #alarm_heap = new Heap(isEarlier);
   readonly #call_heap = new Heap(isEarlier);
   /** The remainder of `open`, until `loadMore` has reached its end. */
@@ -121,7 +122,7 @@ export class PendingActions {
    * precede that, so their unstarted calls are stored as possibly made.
    */
   get stored(): PendingAction[] {
-    const actions = [...this.#open.values()];
+    const actions = this.#open.toArray();
     if (this.#first_time === Infinity) return actions;
     // They are in the order of their entries.
     for (const [i, action] of actions.entries()) {

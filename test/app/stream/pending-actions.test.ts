@@ -51,7 +51,7 @@ describe('pending actions (spec.md, "Alarms")', () => {
     // The leader's clock went backwards, so the log's time is later than the entry's.
     expect(actions.applySystemEntry({ time_ms: 4, of }, 5)).to.deep.equal({ value: 'a' });
     expect(actions.applySystemEntry({ time_ms: 5, of }, 5)).to.equal(undefined);
-    expect(actions.open).to.be.empty;
+    expect(actions.open.size).to.equal(0);
     expect(actions.next_ms).to.equal(undefined);
   });
 
