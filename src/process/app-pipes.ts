@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { promisify } from 'node:util';
 import { logOutput } from './app-output.js';
+import { SPAWN_TURNS } from './spawn-turns.js';
 import { errorCode } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
 import { temporaryDirectory, utility } from '../common/utilities.js';
@@ -123,6 +124,7 @@ async function openPipes(): Promise<Pipe[]> {
   };
   try {
     const paths = NAMES.map((name) => join(directory, name));
+    await SPAWN_TURNS.next();
     // A program that has switched users must be able to open /dev/stdout. The private directory excludes
     // others.
     await run(utility('mkfifo'), ['-m', '666', ...paths]);

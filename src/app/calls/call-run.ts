@@ -8,6 +8,7 @@ import { MAX_VALUE_COST } from '../../core/types/limits.js';
 import { SupervisedProcess, STOP_GRACE_MS } from '../../process/supervised-process.js';
 import { logOutput } from '../../process/app-output.js';
 import { AppPipes } from '../../process/app-pipes.js';
+import { SPAWN_TURNS } from '../../process/spawn-turns.js';
 import { errorCode } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { CALL_TIMEOUT_MS, type AttemptOptions, type CallEnd, type CommandTarget } from './target.js';
@@ -78,6 +79,7 @@ export class CallRun {
       return;
     }
     const pipes = await AppPipes.open(log, { input, take: (stream, name) => this.#take(stream, name) });
+    await SPAWN_TURNS.next();
     if (this.#has_ended) {
       pipes.drop();
       this.#fail('was cancelled before it started');
