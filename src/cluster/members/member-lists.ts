@@ -75,5 +75,11 @@ export function differences(theirs: string, ours: string, peer: string): string 
       there.filter((name) => !here.includes(name)),
     ),
   ];
-  return found.join(', and ');
+  const withoutDots = (names: readonly string[]): string =>
+    names
+      .map((name) => name.replace('.:', ':'))
+      .sort()
+      .join();
+  const hint = withoutDots(here) === withoutDots(there) ? '. The names differ only in a final dot' : '';
+  return found.join(', and ') + hint;
 }

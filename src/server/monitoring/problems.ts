@@ -301,7 +301,7 @@ function absence(member: MemberStatus, inputs: ProblemInputs, command: CommandLi
   const refusal = refusalOf(id);
   const replacement = replacementAdvice(member, inputs, command);
   if (refusal !== undefined) {
-    const advice = `Restore its own disk and the correct key file, and restart it.${replacement}`;
+    const advice = `It needs its own disk, the correct key file and the same member list as the others. Correct that, and restart it.${replacement}`;
     return [{ text: `The votes of node ${id} are ignored: ${refusal}.`, advice }];
   }
   // A joining member is covered by `stalledChange`.
