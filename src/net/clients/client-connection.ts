@@ -51,6 +51,7 @@ import type { Log } from '../../common/logging.js';
 import type { Batch } from '../common/batch.js';
 import type { WriteBuffer } from './write-buffer.js';
 import type { OutputBudget } from './output-budget.js';
+import type { ReadBudget } from './read-budget.js';
 
 /** The messages that a client or an application may send. */
 export type ClientMessage = ClientRequest | ClientConnectRequest | ClientApp | AppResponse | Done;
@@ -106,9 +107,10 @@ export interface ConnectionContext {
   readonly allowed: ReadonlySet<MessageType>;
   readonly handlers: ConnectionHandlers;
   readonly budget: OutputBudget;
+  readonly read_budget: ReadBudget;
   readonly admission: AdmissionControl<ClientConnection>;
   readonly large_messages: LargeMessageLimiter<ClientConnection>;
-  /** False for an application, whose responses have lists, and must be read in the same way in every replay. */
+  /** False for a peer, and for an application, whose responses must be read in the same way in every replay. */
   readonly isClient: (connection: ClientConnection) => boolean;
   /** Storage for request values that stay in memory. */
   readonly request_slab: Slab;
@@ -387,6 +389,7 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
         this.#socket.off('data', onData).off('end', onEnd).off('close', onClose);
         return onClose();
       }
+      if (this.#defers(chunk)) return;
       this.#putAndTime(chunk);
       this.#offer();
       this.#held_up = this.#state === 'open' && !context.large_messages.mayContinueReading(this);
@@ -403,6 +406,16 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
       if (this.waiting === 0) this.#inputEnded();
     };
     this.#socket.once('close', onClose).on('data', onData).once('end', onEnd);
+  }
+
+  /** Returns the chunk to the socket until the next tick, if the clients have used this tick's budget. */
+  #defers(chunk: Buffer): boolean {
+    const { isClient, read_budget } = this.#context;
+    if (!isClient(this) || read_budget.admits(chunk.length, () => this.#socket.resume())) return false;
+    this.#socket.pause().unshift(chunk);
+    // The time of a pause is not the link's.
+    this.#input_began_ms = undefined;
+    return true;
   }
 
   #putAndTime(chunk: Buffer): void {

@@ -48,6 +48,7 @@ import {
   type ConnectionCounts,
 } from './listener-options.js';
 import { OutputBudget } from './output-budget.js';
+import { ReadBudget } from './read-budget.js';
 import { Tick } from './tick.js';
 import { Authentication, type AuthenticationOptions } from './authentication.js';
 
@@ -125,6 +126,7 @@ class Listener implements ClientListener {
   readonly #budget: OutputBudget;
   readonly #tick: Tick;
   readonly #admission: AdmissionControl<ClientConnection>;
+  readonly #read_budget = new ReadBudget();
   readonly #large_messages: LargeMessageLimiter<ClientConnection>;
   readonly #request_slab = new Slab();
   readonly #write_buffer = new WriteBuffer();
@@ -468,7 +470,9 @@ class Listener implements ClientListener {
       budget: this.#budget,
       admission: this.#admission,
       large_messages: this.#large_messages,
-      isClient: (connection) => this.#options.admission?.isExempt(connection) === false,
+      read_budget: this.#read_budget,
+      isClient: (connection) =>
+        !this.#isPeer(connection) && this.#options.admission?.isExempt(connection) === false,
       request_slab: this.#request_slab,
       write_buffer: this.#write_buffer,
       tick: this.#tick,
