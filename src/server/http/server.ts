@@ -9,8 +9,8 @@
  *   page. A request without a token must use one of the node's own names.
  * - The requests of one connection are served one at a time, in order.
  * - An error in a route becomes a 500 response, and does not stop the node.
- * - Clients cannot delay the protocol or a shutdown for long: connections are limited, a long body yields to
- *   the event loop between its chunks, and `close` ends all connections after a grace period.
+ * - Clients cannot delay the protocol or a shutdown for long: connections and the requests per tick are limited,
+ *   a long body yields to the event loop between its chunks, and `close` ends all connections after a grace period.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
@@ -24,6 +24,7 @@ import { errorCode } from '../../common/errors.js';
 import { ListenError } from '../../net/common/listen-error.js';
 import { withoutArguments } from '../../common/command-arguments.js';
 import { withoutQuotedValues } from '../../common/quoted-values.js';
+import { Turns } from '../../common/turns.js';
 import { HttpConnections } from './connections.js';
 import { inOrder } from './pipelining.js';
 import { bearerToken, TokenCheck } from './token-check.js';
@@ -47,6 +48,12 @@ export const HTTP_IDLE_MS = 620_000;
 
 /** Default connection limit, ample for monitoring. */
 const MAX_CONNECTIONS = 1_024;
+
+/**
+ * Requests that start in one tick, although every connection may have one. A report such as `/metrics` takes
+ * milliseconds, so reports take their turns singly, and delay neither health checks nor the application's requests.
+ */
+const REQUESTS_PER_TICK = 64;
 
 export interface HttpOptions {
   /**
@@ -90,9 +97,13 @@ export async function serveHttp(
       `HTTP connection limit of ${max_connections} reached; closing the connection that has been idle longest`,
     ),
   );
+  const [request_turns, report_turns] = [new Turns(REQUESTS_PER_TICK), new Turns()];
   const serve = inOrder((request, response) => {
     const { answered } = connections.serve(check?.below(request.socket) ?? request.socket, request);
-    void answerTo(request, response, { routes, requests, check, names }).then((answer) => {
+    const turns = isReport(routes, request) ? report_turns : request_turns;
+    void turns.next().then(async () => {
+      if (request.destroyed) return;
+      const answer = await answerTo(request, response, { routes, requests, check, names });
       answered();
       send(response, answer);
     });
@@ -110,6 +121,11 @@ export async function serveHttp(
       await close(server, () => requests?.close());
     },
   };
+}
+
+function isReport(routes: Routes, { url = '' }: IncomingMessage): boolean {
+  const [path = ''] = url.split('?', 1);
+  return Object.hasOwn(routes, path) && routes[path]?.open_to !== 'everybody';
 }
 
 interface Served {
