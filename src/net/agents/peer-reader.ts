@@ -5,6 +5,9 @@ import { splitDatagram, type Split } from '../../wire/bytes/datagram.js';
 import { templateOf } from '../../wire/bytes/message-template.js';
 import { RawReader } from '../../wire/bytes/raw-reader.js';
 
+/** A datagram can hold 30,000 invalid lines. The rest is dropped after this many, as if it had been lost. */
+const MAX_MALFORMED = 32;
+
 /** The reason for dropping a peer's input. */
 export type UnreadCode = 'datagram-malformed' | 'datagram-forged';
 
@@ -43,9 +46,11 @@ export class PeerReader {
   /** Decodes each object. Returns undefined if any names a different sender. */
   #decode({ text, bounds }: Split & { readonly ok: true }): Message[] | undefined {
     const messages: Message[] = [];
-    for (let i = 0; i < bounds.length; i += 2) {
+    let malformed = 0;
+    for (let i = 0; i < bounds.length && malformed < MAX_MALFORMED; i += 2) {
       const decoded = decodeMessage(text, bounds[i], bounds[i + 1]);
       if (!decoded.ok) {
+        malformed++;
         this.#dropped(
           'datagram-malformed',
           `dropped a message from ${this.#source}: ${decoded.code}: ${decoded.text}`,
