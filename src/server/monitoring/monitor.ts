@@ -63,6 +63,7 @@ export class Monitor {
   readonly #backlog_watch = new BacklogWatch();
   readonly #unit_watch = new UnitWatch();
   readonly #event_log: EventLog;
+  #waiting_metrics: ReturnType<typeof expose> | undefined;
   readonly #collector: StatusCollector;
   #stopTicks: (() => void) | undefined;
   #disk: DiskSpace | null = null;
@@ -113,16 +114,26 @@ export class Monitor {
   /** Returns the cluster view as JSON. */
   readonly cluster = (): Promise<string> => this.#collector.collect();
 
-  /** Returns the metrics in the Prometheus text format. */
-  readonly metrics = async (): ReturnType<typeof expose> => {
-    const problems = await this.#collector.problems();
+  /**
+   * Returns the metrics in the Prometheus text format. Requests that wait for the peers' reports together share one
+   * result, because they would otherwise all be formatted in the same tick.
+   */
+  readonly metrics = (): ReturnType<typeof expose> => {
+    this.#waiting_metrics ??= this.#collectMetrics();
+    return this.#waiting_metrics;
+  };
+
+  async #collectMetrics(): ReturnType<typeof expose> {
+    const problems = await this.#collector.problems().finally(() => {
+      this.#waiting_metrics = undefined;
+    });
     const { status, list, kept, alarmDelay } = this.#options;
     const flush_ms = this.#history.slowestFlush_ms(FLUSH_S);
     const { stopwatch } = this;
     const disk = this.#disk;
     const report = { status: status(), list: list(), kept: kept(), alarm_delay: alarmDelay() };
     return expose(metricsOf({ ...report, stopwatch, disk, flush_ms, problems }));
-  };
+  }
 
   /**
    * Call when the known leader changes. A leader that starts a new term because the voters changed records no
