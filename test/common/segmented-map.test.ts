@@ -8,8 +8,8 @@ const OPERATION = fc.record({
 });
 
 describe('SegmentedMap', () => {
-  it('behaves like a Map, also for an iterator that is in progress', () => {
-    fc.assert(
+  it('behaves like a Map, also for an iterator that is in progress', async () => {
+    await fc.assert(
       fc.property(fc.array(OPERATION, { maxLength: 200, size: 'max' }), (operations) => {
         const [map, model] = [new SegmentedMap<number, number>(3), new Map<number, number>()];
         let [actual, expected] = [map.entries(), model.entries()];

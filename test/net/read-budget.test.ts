@@ -9,7 +9,8 @@ describe('net: the read budget of a tick', () => {
 
   it('defers large chunks to the next tick once it is used, but no small ones', async () => {
     const budget = new ReadBudget();
-    const { promise: retried, resolve: retry } = Promise.withResolvers<void>();
+    const { promise: retried, resolve } = Promise.withResolvers<undefined>();
+    const retry = (): void => resolve(undefined);
     expect([2 * MIB, MIB, 100].map((bytes) => budget.admits(bytes, retry))).to.eql([true, false, true]);
     await retried;
     expect(budget.admits(MIB, retry)).to.equal(true);

@@ -168,8 +168,9 @@ export class MessageReader {
     const oldest = this.#waiting[this.#next++];
     if (this.#next >= this.#waiting.length) this.clear();
     if (oldest === undefined) return undefined;
-    if (typeof oldest === 'string')
+    if (typeof oldest === 'string') {
       return { decoded: decodeWithin(oldest, max_items), length: oldest.length };
+    }
     if ('code' in oldest) {
       return { decoded: { ok: false, ...oldest, request: NO_REQUEST }, length: oldest.text.length };
     }
