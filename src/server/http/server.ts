@@ -97,7 +97,8 @@ export async function serveHttp(
       `HTTP connection limit of ${max_connections} reached; closing the connection that has been idle longest`,
     ),
   );
-  const [request_turns, report_turns] = [new Turns(REQUESTS_PER_TICK), new Turns()];
+  const request_turns = new Turns(REQUESTS_PER_TICK);
+  const report_turns = new Turns();
   const serve = inOrder((request, response) => {
     const { answered } = connections.serve(check?.below(request.socket) ?? request.socket, request);
     const turns = isReport(routes, request) ? report_turns : request_turns;
