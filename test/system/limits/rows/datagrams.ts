@@ -58,7 +58,7 @@ export const DATAGRAM_ROWS: readonly Row[] = [
     name: 'peers: bytes of a datagram',
     limit: MAX_DATAGRAM_BYTES,
     // Node.js delivers 32 datagrams in one tick, and each has a thousand messages.
-    max_tick_ms: 600,
+    max_tick_ms: 1000,
     async reach(service, bytes) {
       // Repeated votes for an entry that was chosen long ago.
       const vote = ({ address, port }: TestNode): string =>

@@ -55,8 +55,9 @@ export const FILE_ROWS: readonly FileRow[] = [
     },
   },
   {
-    name: 'files: certificates',
+    name: 'files: CA certificates',
     limit: MIB,
+    is_offline: true,
     contents(bytes) {
       const certificate = authorityCertificate(newKeyring().keys[0]);
       return fill(bytes, '', () => certificate);
