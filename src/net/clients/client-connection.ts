@@ -34,6 +34,7 @@ import {
 } from '../../core/types/message.js';
 import { type Role } from '../../keys/roles.js';
 import type { Decoded } from '../../wire/codec/codec.js';
+import { MAX_CLIENT_ITEMS } from '../../wire/codec/item-count.js';
 import { MessageReader } from '../../wire/stream/message-reader.js';
 import type { Encoded, MessageWriter } from '../../wire/bytes/message-writer.js';
 import type { Access } from '../common/access.js';
@@ -50,6 +51,7 @@ import type { Log } from '../../common/logging.js';
 import type { Batch } from '../common/batch.js';
 import type { WriteBuffer } from './write-buffer.js';
 import type { OutputBudget } from './output-budget.js';
+import type { ReadBudget } from './read-budget.js';
 
 /** The messages that a client or an application may send. */
 export type ClientMessage = ClientRequest | ClientConnectRequest | ClientApp | AppResponse | Done;
@@ -105,8 +107,11 @@ export interface ConnectionContext {
   readonly allowed: ReadonlySet<MessageType>;
   readonly handlers: ConnectionHandlers;
   readonly budget: OutputBudget;
+  readonly read_budget: ReadBudget;
   readonly admission: AdmissionControl<ClientConnection>;
   readonly large_messages: LargeMessageLimiter<ClientConnection>;
+  /** False for a peer, and for an application, whose responses must be read in the same way in every replay. */
+  readonly isClient: (connection: ClientConnection) => boolean;
   /** Storage for request values that stay in memory. */
   readonly request_slab: Slab;
   /** Shared buffer for outgoing lines. */
@@ -125,6 +130,15 @@ export interface ConnectionContext {
   readonly pre_auth?: PreAuthShare;
   /** Called once after authentication to claim a slot. On false, the client has already received an error. */
   readonly onAuthenticated?: (connection: ClientConnection) => boolean;
+}
+
+/** Recording an alarm or a call takes about as long as handling a small message. */
+const ACTION_COST_BYTES = 512;
+
+function actionsIn(decoded: Decoded): number {
+  if (!decoded.ok || decoded.message.type !== MessageType.AppResponse) return 0;
+  const { later, call } = decoded.message;
+  return (later?.length ?? 0) + (call?.length ?? 0);
 }
 
 /** A connection is `writable` while its buffered output is below this. A stream may add one batch on top. */
@@ -375,6 +389,7 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
         this.#socket.off('data', onData).off('end', onEnd).off('close', onClose);
         return onClose();
       }
+      if (this.#defers(chunk)) return;
       this.#putAndTime(chunk);
       this.#offer();
       this.#held_up = this.#state === 'open' && !context.large_messages.mayContinueReading(this);
@@ -391,6 +406,16 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
       if (this.waiting === 0) this.#inputEnded();
     };
     this.#socket.once('close', onClose).on('data', onData).once('end', onEnd);
+  }
+
+  /** Returns the chunk to the socket until the next tick, if the clients have used this tick's budget. */
+  #defers(chunk: Buffer): boolean {
+    const { isClient, read_budget } = this.#context;
+    if (!isClient(this) || read_budget.admits(chunk.length, () => this.#socket.resume())) return false;
+    this.#socket.pause().unshift(chunk);
+    // The time of a pause is not the link's.
+    this.#input_began_ms = undefined;
+    return true;
   }
 
   #putAndTime(chunk: Buffer): void {
@@ -430,9 +455,9 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
     return this.#input.waiting;
   }
 
-  /** Handles the oldest waiting message and returns its length. */
+  /** Handles the oldest waiting message and returns its cost, in bytes. */
   handleNext(): number {
-    const taken = this.#input.take();
+    const taken = this.#input.take(this.#context.isClient(this) ? MAX_CLIENT_ITEMS : Infinity);
     if (taken === undefined) return 0;
     this.#fresh = false;
     if (this.waiting === 0 && !this.#held_up && this.#socket.isPaused()) this.#socket.resume();
@@ -440,7 +465,7 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
     else this.#receive(taken.decoded);
     if (this.#input.is_foreign) this.close();
     if (this.waiting === 0 && this.#input_over) this.#inputEnded();
-    return taken.length;
+    return taken.length + ACTION_COST_BYTES * actionsIn(taken.decoded);
   }
 
   /** Before authentication, pauses while messages are waiting and charges partial ones to the budget. */
