@@ -73,8 +73,12 @@ describe('integration: audits', function () {
   const cluster = useClusters();
 
   /** Returns a cluster whose processes have passed an audit, with the balances `ann: 1` and `bob: 1`. */
-  async function audited(flags = STABLE_PRIMARY_FLAGS): Promise<Cluster> {
-    const all = await cluster({ nodes: 3, starting: [], flags: ['--app-on', 'all', ...flags] });
+  async function audited(): Promise<Cluster> {
+    const all = await cluster({
+      nodes: 3,
+      starting: [],
+      flags: ['--app-on', 'all', ...STABLE_PRIMARY_FLAGS],
+    });
     for (const node of all.nodes) {
       node.own_flags = ['--app', `${APP} '${databaseOf(node)}'`, '--app-version', 'v1'];
     }
@@ -217,7 +221,7 @@ describe('integration: audits', function () {
   });
 
   it('reports a stored random number, and fails over only after "paxosd rewrite"', async () => {
-    const all = await audited([]);
+    const all = await audited();
     const { leader } = await all.roles();
     const client = all.client();
     await client.request('random cy');
@@ -243,10 +247,10 @@ describe('integration: audits', function () {
     expect((await client.request('add ann')).value).to.equal('2');
 
     // Each node has executed the second random request again. An adoption ends with an audit after a write.
+    // The node may not be ready until then, and routine audits have backed off.
     await leader.start();
     let bob = 1;
     await eventually('the end of all doubts', async () => {
-      for (const node of all.nodes) await node.until('readiness', ({ ready }) => ready);
       await client.request('touch bob');
       bob++;
       const { result } = await audit(all);
