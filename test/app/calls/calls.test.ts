@@ -483,6 +483,6 @@ describe('at-most-once calls', () => {
       }
     }
     expect(scans, 'full scans of the pending calls').to.equal(4);
-    expect(leader.open.size, 'a probe, and then 12 at a time').to.be.at.most(count - 47 * 12);
+    expect(leader.open.size, 'three probes, and then 12 at a time').to.equal(count - 3 - 47 * 12);
   });
 });
