@@ -1,4 +1,4 @@
-/** Decides when the leader begins an audit (docs/reference/audits.md, "Schedule"). */
+/** Decides when the leader begins an audit. */
 
 /** A write to a small state is audited after this time. */
 const WRITE_DELAY_MS = 10_000;

@@ -1,7 +1,6 @@
 /**
  * Decides what happens to a file that must leave the program's directory. This is the only place that does:
  * `Checkout`, `DatabaseCheckout` and `RetiredFiles` gather the facts, call `destinationOf`, and move the file.
- * docs/design/capture.md, "Destinations", has the same rule as a table.
  *
  * Such a file usually has only the unacknowledged writes of a former primary, which no client has seen. But it
  * may be a user's only copy. Deleting every one would destroy data, and retaining every one would fill the

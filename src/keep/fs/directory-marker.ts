@@ -7,7 +7,7 @@
  * so it is set aside permanently.
  *
  * Callers only report what has happened: the replica process to its `MarkerWriter`, and the node to
- * `amendDirectoryMarker`. docs/design/capture.md, "The directory marker", lists the effect of each event.
+ * `amendDirectoryMarker`.
  *
  * Invariants:
  *
@@ -184,6 +184,7 @@ function endPeriods(state_path: string, marker: DirectoryMarker, end_ms: number)
 export type MarkerEvent =
   /** The checkout or the program is changing the directory now. */
   | { readonly type: 'activity' }
+  /** The node has polled a running program, which can write at any moment until the next poll. */
   | { readonly type: 'program-running' }
   /** The checkout has checked every name, in a pass that began at this time. */
   | { readonly type: 'pass-completed'; readonly began_ms: number }
@@ -193,6 +194,7 @@ export type MarkerEvent =
   | { readonly type: 'cut-replicated'; readonly requested_ms: number }
   /** Whether the directory may have the only copy of a file. */
   | { readonly type: 'only-copies' | 'no-only-copies' }
+  /** A paused program writes nothing, so a change during the pause is the user's. */
   | { readonly type: 'paused' | 'resumed' }
   /** A file or a name has changed on the primary. */
   | { readonly type: 'file-changed' }

@@ -1,5 +1,5 @@
 /**
- * Decides when a slow primary gives up the program (docs/design/failover.md, "A slow primary").
+ * Decides when a slow primary gives up the program (docs/design/failover.md, "Replacing the primary").
  *
  * Such a primary still commits now and then, so it never stalls for long. It is replaced only if there is both
  * harm and a better machine: it adds up the time in which clients wait while it alone reports the pace `slow`.

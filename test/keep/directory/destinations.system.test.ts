@@ -1,4 +1,4 @@
-/** One scenario and one mutant for each row of the table in docs/design/capture.md, "Destinations". */
+/** One scenario and one mutant for each reason of `destinationOf` (src/keep/checkout/destination.ts). */
 import { expect } from 'chai';
 import { closeSync, mkdirSync, openSync, readdirSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';

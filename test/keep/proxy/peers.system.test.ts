@@ -15,7 +15,7 @@ import { PROGRAMS, type PeerProgram } from './peers/programs.js';
 import { BROWSER_CASES, BROWSER_PRELUDE, CURL_CASES, LARGE } from './peers/requests.js';
 import { local, Rig, ROUTES } from './rig.js';
 
-/** The documented differences (docs/reference/proxy.md, "Transparency"). */
+/** The documented differences (docs/reference/proxy.md, "Transparency in HTTP mode"). */
 const CONNECTION_HEADERS = /^(connection|keep-alive|transfer-encoding)$/;
 const ADDED_HEADERS = /^(x-forwarded-for|x-forwarded-proto|x-real-ip)$/;
 const HTTP2_HEADERS = /^(upgrade|http2-settings)$/;

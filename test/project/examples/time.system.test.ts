@@ -22,6 +22,8 @@ function programWith(fence: string, part: string): string {
   );
 }
 
+const MAIL_AT_THREE = readText('test/support/listings/mail_at_three.py');
+
 const MINUTE_MS = 60_000;
 
 describe('examples: applications that use log time (docs/guides/applications.md)', function () {
@@ -58,7 +60,7 @@ describe('examples: applications that use log time (docs/guides/applications.md)
   }
 
   itWith('python3')("a mail is sent once, at three o'clock", async () => {
-    const app = await startProgram(programWith('python', 'def three'));
+    const app = await startProgram(MAIL_AT_THREE);
     expect(await app.handle('look at the backup')).to.equal('at three');
     await app.pass(180 * MINUTE_MS - 1);
     expect(app.calls).to.deep.equal([]);
@@ -141,7 +143,7 @@ describe('examples: applications that use log time (docs/guides/applications.md)
     }
 
     itSlow("a mail is sent once a day, at three o'clock", async () => {
-      const all = await start(programWith('python', 'def three'), ['mail']);
+      const all = await start(MAIL_AT_THREE, ['mail']);
       const client = all.client();
       await client.request('look at the backup');
       await (await all.leader()).kill();

@@ -28,6 +28,9 @@ cp "$(npm root --global)/paxosd/docs/deploy/paxosd@.service" /etc/systemd/system
 
 const INSTALL = (): string => guide('apt-get install');
 
+const moveProgram = (member: number): string =>
+  `paxosd move-program ${member} --config /etc/paxosd/notes.yaml\n`;
+
 class Deployment {
   private constructor(
     readonly systems: readonly [System, System, System],
@@ -134,7 +137,7 @@ describeSystems('the deployment guide under systemd', () => {
   it('switches over to each machine', async () => {
     await deployment.notes.writeDuring(async (more) => {
       for (const member of [2, 3, 1]) {
-        await deployment.systems[0].until(guide('move-program 2').replace('2', `${member}`));
+        await deployment.systems[0].until(moveProgram(member));
         await more();
       }
     });
@@ -202,7 +205,7 @@ describeSystems('the deployment guide under systemd', () => {
     for (const system of others) await system.run('systemctl start paxosd@notes');
     await deployment.healthy();
     // The new cluster has the members 4 to 6.
-    await deployment.notes.writeDuring(() => first.until(guide('move-program 2').replace('2', '5')));
+    await deployment.notes.writeDuring(() => first.until(moveProgram(5)));
     expect(await deployment.notes.verify()).to.not.include(later[0]);
   });
 

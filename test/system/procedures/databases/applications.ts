@@ -28,21 +28,17 @@ export interface PublishedApp {
 const FAILED_MIGRATION =
   'db.execute("update balances set amount = amount * 100"); db.commit(); import missing_library';
 
-function bankWith(option: string): string {
-  const blocks = codeBlocks(readText('docs/reference/applications.md'), 'python');
-  const program = blocks.find((text) => text.includes('\nrun_app(') && text.includes(option));
-  if (program === undefined) throw new Error(`the reference has no bank with ${option}`);
-  return program;
-}
-
 /** The bank that stores tokens. */
 export function tokenProgram(): string {
-  return bankWith('database=Database(');
+  const blocks = codeBlocks(readText('docs/reference/applications.md'), 'python');
+  const program = blocks.find((text) => text.includes('\nrun_app(') && text.includes('database=Database('));
+  if (program === undefined) throw new Error('the reference has no bank that stores tokens');
+  return program;
 }
 
 /** The bank that passes `first`. */
 export function firstEntryProgram(): string {
-  return bankWith('first=');
+  return readText('test/support/listings/first_entry_bank.py');
 }
 
 /** The bank with tokens, and the `save` that writes in the background. */

@@ -1,4 +1,4 @@
-/** docs/guides/sqlite.md, "Exporting and importing". */
+/** docs/guides/programs.md, "Exporting and importing". */
 import { expect } from 'chai';
 import { join } from 'node:path';
 import type { FilesMachine } from '../../../support/files-service.js';
@@ -7,7 +7,7 @@ import type { Uploads } from '../harness/oracle.js';
 import type { Procedure, Remedy, Trial } from '../harness/trial.js';
 import { removeOutput, rowsIn } from './steps.js';
 
-const manual = commandsIn('sqlite.md', '## Exporting and importing');
+const manual = commandsIn('programs.md', '## Exporting and importing');
 
 /** The remedy for a command that has run on another machine than the primary. */
 function onPrimary(trial: Trial, printed: RegExp, commandAt: (primary: FilesMachine) => string[]): Remedy {
