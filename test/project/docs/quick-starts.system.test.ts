@@ -16,15 +16,15 @@ const MANIFEST = JSON.parse(readText('package.json')) as {
 
 const EXAMPLES = [
   { page: 'README.md', heading: '## Quick start', tools: [], test: itUnless },
-  { page: 'README.md', heading: '## Writing an application', tools: ['python3', 'curl'], test: itUnless },
-  { page: 'README.md', heading: '## A client with only nc', tools: ['nc', 'curl'], test: itUnless },
+  { page: 'README.md', heading: '## A SQLite service', tools: ['python3', 'curl'], test: itUnless },
+  { page: 'README.md', heading: '## A client with only nc', tools: ['nc'], test: itUnless },
   {
     page: 'docs/guides/protocol.md',
     heading: '# The protocol without an SDK',
     tools: ['nc', 'curl', 'json_pp'],
     test: itUnless,
   },
-  { page: 'README.md', heading: '## Learning Paxos', tools: [], test: itUnless },
+  { page: 'docs/design/paxos.md', heading: '## The laboratory', tools: [], test: itUnless },
   {
     page: 'README.md',
     heading: '## Replicating an unmodified program',
