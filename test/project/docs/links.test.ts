@@ -31,9 +31,11 @@ function filesBelow(directory: string): string[] {
 const SOURCE_DIRECTORIES = ['src', 'tools', 'schema', 'clients', 'examples', 'bench', 'scripts', 'docs'];
 const SOURCE_ENDINGS = '.ts .tsx .js .py .go .rs .java .sh .json .yaml .txt .service'.split(' ');
 
-/** The citations in a comment or message that name no page or no heading, as in `docs/a.md#b` or `docs/a.md, "B"`. */
+/** The citations in a comment or message that name no page or no heading, as in `docs/a.md#b`, `docs/a.md, "B"` or `"B" in docs/a.md`. */
 function brokenCitations(text: string): string[] {
-  const joined = text.replace(/\n\s*(?:\*|\/\/|#)?\s*/g, ' ');
+  const joined = text
+    .replace(/\n\s*(?:\*|\/\/|#)?\s*/g, ' ')
+    .replace(/"([A-Z][^"]+)" (?:in|of) (docs\/[\w/-]+\.md)/g, '$2, "$1"');
   return [...joined.matchAll(/\b(docs\/[\w/-]+\.md)(?:#([\w-]+)|, "([^"]+)")?/g)].flatMap(
     ([, page = '', anchor, title]) => {
       const [heading] = title === undefined ? [anchor] : anchors(`# ${title}`);
@@ -48,6 +50,7 @@ describe('the documentation', () => {
       [],
     );
     expect(brokenCitations('docs/none.md, docs/README.md#none, docs/README.md, "None"')).to.have.length(3);
+    expect(brokenCitations('"None" in docs/README.md, "Manual" in docs/README.md')).to.have.length(1);
   });
 
   it('has every page and heading that a comment or message cites', () => {
