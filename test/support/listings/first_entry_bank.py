@@ -1,3 +1,5 @@
+"""A bank that commits each request itself, and passes `first` (docs/reference/applications.md)."""
+
 import sqlite3
 from contextlib import closing
 from paxosd_client import run_app
@@ -13,7 +15,8 @@ def deposit(value):
         return "usage: NAME AMOUNT"  # must be recorded too, so not an AppError
     db.execute("insert or ignore into balances values (?, 0)", (name,))
     db.execute("update balances set amount = amount + ? where name = ?", (int(amount), name))
-    return "%s has %d" % db.execute("select * from balances where name = ?", (name,)).fetchone()
+    (balance,) = db.execute("select amount from balances where name = ?", (name,)).fetchone()
+    return f"{name} has {balance}"
 
 
 def handle(value, request):

@@ -1,3 +1,5 @@
+"""Combines an alarm and a call, to send a mail at 03:00 UTC."""
+
 from paxosd_client import run_app
 
 HOUR_MS = 3_600_000

@@ -20,7 +20,7 @@ import { SEGMENT_BYTES } from '../../../support/cluster.js';
 /** The bank that passes `first`, but its responses hide the state. It resumes at its last entry, as after 5,000 requests. */
 const OPAQUE = substitute(
   firstEntryProgram(),
-  [/return "%s has %d".*/, 'return "ok"'],
+  [/return f"\{name\} has .*/, 'return "ok"'],
   ['last - 5000', 'last'],
 );
 
