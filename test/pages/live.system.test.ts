@@ -4,7 +4,7 @@ import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import type { ClusterView, KeptView } from '../../src/server/monitoring/cluster-view.js';
 import { OVER_TLS } from '../../src/net/common/access.js';
 import { itSlow } from '../support/depth.js';
-import { describePages, startBrowser } from '../support/browser.js';
+import { describePages, setHidden, startBrowser } from '../support/browser.js';
 import { Cluster, type TestNode } from '../support/cluster.js';
 import { eventually } from '../support/process.js';
 
@@ -117,9 +117,55 @@ describePages('pages: live', () => {
     expect([...hosts]).to.eql([`${node.address}:${node.http_port}`]);
 
     // A hidden page does not poll, so its title must give no verdict.
-    await page.evaluate(`Object.defineProperty(document, 'hidden', { value: true });
-      document.dispatchEvent(new Event('visibilitychange'))`);
+    await setHidden(page, true);
     await eventually('a neutral title', async () => (await page.title()) === 'paxosd' || undefined);
+  });
+
+  /** Opens a phone's page on a fixed view, in which one member was last seen 9 s ago, under a mock clock. */
+  async function openFixedView(): Promise<Page> {
+    const [node] = cluster.nodes as [TestNode];
+    const url = `http://${node.address}:${node.http_port}/`;
+    const page = await browser.newPage(PHONE);
+    page.setDefaultTimeout(10_000);
+    const view = (await (await page.request.get(`${url}cluster`)).json()) as ClusterView;
+    const absent = { presence: 'silent', last_heard_ms_ago: 9_000, report: null };
+    const members = view.members.map((member, i) => (i === 0 ? { ...member, ...absent } : member));
+    const events = [{ kind: 'took-over', text: 'an event', ago_ms: 0 }];
+    await page.clock.setFixedTime(0);
+    await page.route('**/cluster', (route) => route.fulfill({ json: { ...view, members, events } }));
+    await page.goto(url);
+    await page.getByText('last seen 9 s ago').waitFor();
+    return page;
+  }
+
+  it('shows the age of the last view, at full contrast, while its node does not respond', async () => {
+    const page = await openFixedView();
+    await page.route('**/cluster', (route) => route.abort());
+    await page.getByRole('heading', { name: 'This node is not responding.' }).waitFor();
+    await page.clock.setFixedTime(180_000);
+    await page.getByText('Showing the state from 3 min ago.').waitFor();
+    await page.getByText('last seen 3 min ago').waitFor();
+    expect(await page.locator('.events li').innerText()).to.match(/^3 min ago/);
+    expect(await page.locator('.view').innerText()).to.not.match(/\bnow$/m);
+    expect(await page.evaluate(`getComputedStyle(document.querySelector('.view')).opacity`)).to.equal('1');
+    expect(await page.evaluate('document.documentElement.scrollWidth')).to.equal(360);
+    await page.unrouteAll();
+    await page.reload();
+    await page.locator('.view:not(.stale)').waitFor();
+    await page.close();
+  });
+
+  it('gives no verdict after a tab was hidden, until its node has responded', async () => {
+    const page = await openFixedView();
+    await setHidden(page, true);
+    await eventually('a neutral title', async () => (await page.title()) === 'paxosd' || undefined);
+    // The request stays pending.
+    await page.route('**/cluster', () => undefined);
+    await page.clock.setFixedTime(180_000);
+    await setHidden(page, false);
+    await page.getByText('Showing the state from 3 min ago.').waitFor();
+    expect(await page.getByRole('heading', { level: 1 }).innerText()).to.match(/^(Loading|This node is not)/);
+    await page.close();
   });
 
   it('links to HTTPS if the node refuses a plain connection', async () => {

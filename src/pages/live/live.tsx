@@ -1,7 +1,8 @@
 import type { JSX } from 'preact';
-import { useCallback, useEffect, useState } from 'preact/hooks';
+import { useCallback, useContext, useEffect, useState } from 'preact/hooks';
 import { latencyText } from '../../core/types/duration.js';
 import type { ClusterView } from '../../server/monitoring/cluster-view.js';
+import { useAgo, ViewAge } from './age.js';
 import { fetchCluster, type ClusterResponse } from './api.js';
 import { Command } from './command.js';
 import { Members } from './members.js';
@@ -19,17 +20,24 @@ const REFRESH_MS = 1_000;
 function useCluster(): {
   answer: ClusterResponse | undefined;
   latest: ClusterView | undefined;
+  /** The time from the arrival of `latest` to the last attempt to update it. */
+  age_ms: number;
   is_paused: boolean;
   refresh: () => void;
 } {
   const [answer, setAnswer] = useState<ClusterResponse>();
-  const [latest, setLatest] = useState<ClusterView>();
+  const [latest, setLatest] = useState<{ view: ClusterView; at_ms: number }>();
+  // The wall clock includes the time in which the machine was suspended.
+  const [now_ms, setNow] = useState(0);
   const [is_paused, setPaused] = useState(false);
   const refresh = useCallback(() => {
+    setNow(Date.now());
     void fetchCluster().then((response) => {
+      const at_ms = Date.now();
+      setNow(at_ms);
       setAnswer(response);
       setPaused(document.hidden);
-      if (response.ok) setLatest(response.view);
+      if (response.ok) setLatest({ view: response.view, at_ms });
     });
   }, []);
   useEffect(() => {
@@ -47,7 +55,7 @@ function useCluster(): {
       document.removeEventListener('visibilitychange', poll);
     };
   }, [answer, refresh]);
-  return { answer, latest, is_paused, refresh };
+  return { answer, latest: latest?.view, age_ms: now_ms - (latest?.at_ms ?? now_ms), is_paused, refresh };
 }
 
 function summary(view: ClusterView): string {
@@ -59,7 +67,7 @@ function summary(view: ClusterView): string {
 function Overview({ view }: { view: ClusterView }): JSX.Element {
   return (
     <section class="overview" aria-label="Overview">
-      {overviewOf(view).map(({ question, severity, answer, detail }) => (
+      {overviewOf(view, useContext(ViewAge)).map(({ question, severity, answer, detail }) => (
         <div key={question} data-severity={severity}>
           <h2>{question}</h2>
           <p class="answer">{answer}</p>
@@ -171,6 +179,7 @@ function Backup({ view }: { view: ClusterView }): JSX.Element | null {
 }
 
 function Events({ view }: { view: ClusterView }): JSX.Element {
+  const ago = useAgo();
   return (
     <section aria-labelledby="events">
       <h2 id="events">Events</h2>
@@ -185,42 +194,63 @@ function Events({ view }: { view: ClusterView }): JSX.Element {
   );
 }
 
+function Details({ view }: { view: ClusterView }): JSX.Element {
+  return (
+    <div class={useContext(ViewAge) > 0 ? 'view stale' : 'view'}>
+      <Overview view={view} />
+      <States view={view} />
+      <Problems view={view} />
+      <Notes view={view} />
+      <Versions view={view} />
+      {view.kept && <Program kept={view.kept} />}
+      <Members view={view} />
+      <Plots view={view} />
+      <Backup view={view} />
+      <Events view={view} />
+    </div>
+  );
+}
+
+function StaleNotice({ age_ms, has_failed }: { age_ms: number; has_failed: boolean }): JSX.Element {
+  return (
+    <p>
+      Showing the state from {ago(age_ms)}.
+      {has_failed && ' Open the --http address of another node for current data.'}
+    </p>
+  );
+}
+
 export function Live(): JSX.Element {
-  const { answer, latest, is_paused, refresh } = useCluster();
+  const { answer, latest, age_ms, is_paused, refresh } = useCluster();
   const problem = answer?.ok === false ? answer : undefined;
-  const verdict = latest && verdictOf(latest);
+  const is_stale = problem !== undefined || is_paused;
+  const stale_ms = is_stale ? Math.max(age_ms, REFRESH_MS) : 0;
+  const verdict = latest && !is_stale ? verdictOf(latest) : undefined;
   const title = problem?.error ?? verdict?.headline ?? 'Loading';
   useEffect(() => {
     // The title of a hidden tab stays visible, but the verdict is no longer updated.
     document.title = is_paused ? 'paxosd' : `${title} · paxosd`;
   }, [title, is_paused]);
-  if (problem?.needs === 'tls') return <UseTls />;
-  if (problem?.needs === 'token') return <SignIn error={problem.error} onToken={refresh} />;
+  if (problem?.needs !== undefined) {
+    return problem.needs === 'tls' ? <UseTls /> : <SignIn error={problem.error} onToken={refresh} />;
+  }
   return (
     <>
-      <header class={problem === undefined ? verdict?.severity : 'bad'}>
+      <header class={problem ? 'bad' : verdict?.severity}>
         <div role="status">
           <h1>{title}</h1>
         </div>
-        {problem === undefined
-          ? latest && <p>{summary(latest)}</p>
-          : latest && (
-              <p>Showing the last known state. Open the --http address of another node for current data.</p>
-            )}
+        {latest &&
+          (is_stale ? (
+            <StaleNotice age_ms={stale_ms} has_failed={problem !== undefined} />
+          ) : (
+            <p>{summary(latest)}</p>
+          ))}
       </header>
       {latest && (
-        <div class={problem === undefined ? 'view' : 'view stale'}>
-          <Overview view={latest} />
-          <States view={latest} />
-          <Problems view={latest} />
-          <Notes view={latest} />
-          <Versions view={latest} />
-          {latest.kept && <Program kept={latest.kept} />}
-          <Members view={latest} />
-          <Plots view={latest} />
-          <Backup view={latest} />
-          <Events view={latest} />
-        </div>
+        <ViewAge.Provider value={stale_ms}>
+          <Details view={latest} />
+        </ViewAge.Provider>
       )}
     </>
   );

@@ -1,7 +1,8 @@
 import type { JSX } from 'preact';
 import { durationText } from '../../core/types/duration.js';
 import type { ClusterView, MemberView } from '../../server/monitoring/cluster-view.js';
-import { ago, number, size } from './format.js';
+import { useAgo } from './age.js';
+import { number, size } from './format.js';
 import { remarkOf, roleOf } from './member-role.js';
 
 function styleOf({ leads, presence, report }: MemberView): string {
@@ -11,7 +12,10 @@ function styleOf({ leads, presence, report }: MemberView): string {
 }
 
 /** Describes a member's reachability or replication progress. */
-function progressText({ leads, behind, keeps_up, presence, last_heard_ms_ago, report }: MemberView): string {
+function progressText(
+  { leads, behind, keeps_up, presence, last_heard_ms_ago, report }: MemberView,
+  ago: (ms: number) => string,
+): string {
   if (presence !== 'here') {
     return last_heard_ms_ago === null ? 'never seen' : `last seen ${ago(last_heard_ms_ago)}`;
   }
@@ -22,6 +26,7 @@ function progressText({ leads, behind, keeps_up, presence, last_heard_ms_ago, re
 
 function Member({ member, view }: { member: MemberView; view: ClusterView }): JSX.Element {
   const { id, address, presence, report, release } = member;
+  const ago = useAgo();
   const absence = presence === 'refused' ? 'rejected' : 'unreachable';
   const remark = remarkOf(member, view.kept);
   const rows: readonly (readonly [string, string])[] =
@@ -41,7 +46,7 @@ function Member({ member, view }: { member: MemberView; view: ClusterView }): JS
       </h3>
       <p class="state">{presence === 'here' ? roleOf(member, view.kept) : absence}</p>
       {remark !== '' && <p>{remark}</p>}
-      <p>{progressText(member)}</p>
+      <p>{progressText(member, ago)}</p>
       <p class="address">{address}</p>
       <dl>
         {rows.map(([name, value]) => (

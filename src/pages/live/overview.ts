@@ -31,12 +31,12 @@ const NO_REQUESTS: Assessment = {
 };
 
 /** Answers the four questions with which the status page and `paxosd status` begin (docs/reference/status.md). */
-export function overviewOf(view: OverviewInputs): OverviewItem[] {
+export function overviewOf(view: OverviewInputs, age_ms = 0): OverviewItem[] {
   const { kept, members } = view;
   return [
     { label: 'Replicated', question: 'Is the data replicated?', ...assessReplication(view) },
     { label: 'Failover', question: 'Can you lose a machine?', ...assessFailover(view) },
-    { label: 'Backup', question: 'Is there a backup?', ...assessBackup(view) },
+    { label: 'Backup', question: 'Is there a backup?', ...assessBackup(view, age_ms) },
     kept
       ? { label: 'Delay', question: 'How much delay is added?', ...assessDelay(kept, members) }
       : { label: 'Latency', question: 'How long do requests take?', ...assessLatency(view) },
@@ -126,7 +126,7 @@ const PLACEMENTS: Readonly<Record<BackupPlacement, string>> = {
   'same-machine': 'On the same machine as the data',
 };
 
-function assessBackup({ backup_state: backup, name }: OverviewInputs): Assessment {
+function assessBackup({ backup_state: backup, name }: OverviewInputs, age_ms: number): Assessment {
   if (!backup) {
     const remedy =
       name === undefined
@@ -141,7 +141,7 @@ function assessBackup({ backup_state: backup, name }: OverviewInputs): Assessmen
   const { url, lag_ms, is_restorable, is_healthy, verified_ms_ago, placement } = backup;
   const lag = lag_ms === 0 ? 'up to date' : `${durationText(Math.max(lag_ms, 1000))} behind`;
   const verified =
-    verified_ms_ago === null ? 'not verified yet' : `verified ${durationText(verified_ms_ago)} ago`;
+    verified_ms_ago === null ? 'not verified yet' : `verified ${durationText(verified_ms_ago + age_ms)} ago`;
   const detail = `${url} is ${is_restorable ? `${lag}, ${verified}` : 'not restorable yet'}.`;
   if (placement !== undefined) {
     const advice = 'One failure can destroy both. Give --backup-to an s3:// URL or a network mount.';

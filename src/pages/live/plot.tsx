@@ -1,4 +1,6 @@
 import type { JSX, TargetedKeyboardEvent, TargetedPointerEvent } from 'preact';
+import { useContext } from 'preact/hooks';
+import { useAgo, ViewAge } from './age.js';
 
 type Figures = readonly (number | null)[];
 
@@ -119,7 +121,9 @@ export function Plot({ title, lines, format, scale, marks, cursor, onCursor }: P
     const value = values[place] ?? null;
     return { name, text: value === null ? '–' : format(value) };
   });
-  const when = cursor === undefined ? 'now' : `${cursor} s ago`;
+  const ago = useAgo();
+  const is_current = useContext(ViewAge) === 0;
+  const when = is_current && cursor !== undefined ? `${cursor} s ago` : ago(1000 * (cursor ?? 0));
   const point = (event: TargetedPointerEvent<HTMLElement>): void => {
     const { left, width } = event.currentTarget.getBoundingClientRect();
     const share = (event.clientX - left) / width;
@@ -163,8 +167,8 @@ export function Plot({ title, lines, format, scale, marks, cursor, onCursor }: P
         <Drawing lines={lines} scale={scaleFor(lines, scale)} marks={marks} cursor={cursor} format={format} />
       </div>
       <p class="axis quiet" aria-hidden="true">
-        <span>{Math.round(length / 60)} min ago</span>
-        <span>now</span>
+        <span>{ago(1000 * length)}</span>
+        <span>{ago(0)}</span>
       </p>
     </figure>
   );
