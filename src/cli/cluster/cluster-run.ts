@@ -219,7 +219,8 @@ export class Cluster {
       ({ node, restart_timer }) => !node.is_alive && (this.#is_stopping || restart_timer === undefined),
     );
     if (!is_over) return;
-    if (!this.#is_stopping) this.#options.announce('All nodes have exited.');
+    // A node that the user has restarted in another terminal may still be running.
+    if (!this.#is_stopping) this.#options.announce('All nodes that this command started have exited.');
     this.#onAllEnded(this.#exit);
   }
 }

@@ -111,7 +111,9 @@ describe('paxosd cluster', function () {
     const cluster = await running();
     expect((await run('done', String(base))).code).to.equal(0);
     expect(await cluster.ended).to.deep.equal({ code: 0, signal: null });
-    expect(cluster.stdout).to.include(' stopped.').and.include('All nodes have exited.');
+    expect(cluster.stdout)
+      .to.include(' stopped.')
+      .and.include('All nodes that this command started have exited.');
   });
 
   describe('after a crash and a change of the application', () => {
