@@ -58,10 +58,9 @@ export class Clients {
     if (known?.at === agent) return known;
     const connection = ++this.#connections;
     const fresh = { at: agent, last: agent, connection, elsewhere: undefined };
-    const client = known ?? { ...fresh, name, id: 0, no: 0, requested: [], responses: new Map() };
+    const client = known ?? this.#add(name);
     Object.assign(client, fresh);
     for (const request of client.requested) request.sent = false;
-    this.#all.set(name, client);
     return client;
   }
 
@@ -78,6 +77,20 @@ export class Clients {
   close(client: LabClient): void {
     client.at = undefined;
     client.requested = [];
+  }
+
+  /** Gives the named client a request that it sends once it has reached a running agent. */
+  queue(name: string, no: number, value: string): void {
+    const client = this.#all.get(name) ?? this.#add(name);
+    client.no = Math.max(client.no, no);
+    if (!client.requested.some((one) => one.no === no)) client.requested.push({ no, value, sent: false });
+  }
+
+  #add(name: string): LabClient {
+    const unconnected = { at: undefined, last: 0, connection: 0, elsewhere: undefined };
+    const client: LabClient = { ...unconnected, name, id: 0, no: 0, requested: [], responses: new Map() };
+    this.#all.set(name, client);
+    return client;
   }
 
   onRequest(client: LabClient, no: number, value: string): void {

@@ -233,7 +233,16 @@ export function describeCommand([verb, ...words]: Tokens): string[] {
           : `Node ${link} is disconnected from the other nodes.`,
       );
     case 'heal':
-      return ['All nodes are connected again.'];
+      if (words.length === 0) return ['All nodes are connected again.'];
+      return words.map((link) =>
+        link.includes('->')
+          ? `The link from node ${link.replace('->', ' to node ')} works again.`
+          : `Node ${link} is connected again.`,
+      );
+    case 'client':
+      return second === 'queue'
+        ? [`Client ${clientName(first)} gets no response, and will try another node when one is available.`]
+        : [];
     case 'disk':
       return [`The disk of node ${first} ${second === 'fast' ? 'works normally' : 'stalls'}.`];
     case 'mistake':

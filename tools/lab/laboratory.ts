@@ -19,6 +19,7 @@ import { choicesOf, isLesson, outcomeOf, type Prediction } from './lesson.js';
 import { parseScenarioFile, formatScenarioFile, type Step, type ScenarioFile } from './scenario-file.js';
 import { EventQueue } from './event-queue.js';
 import type { View } from './view.js';
+import { commandsOf, withCommands, withoutValue, withValueOf, type Work } from './work.js';
 
 /** Size limit for a scenario, since the page opens untrusted texts and links. */
 export const MAX_TEXT_LENGTH = 1_000_000;
@@ -31,6 +32,9 @@ const MAX_SILENT = 50;
 
 /** Commands that only print. The laboratory omits them because it displays all state. */
 const PRINT_COMMANDS: ReadonlySet<string> = new Set(['state', 'chosen', 'network', 'timers']);
+
+/** Commands that may precede the start of the nodes, or are part of it. */
+const SETUP_COMMANDS: ReadonlySet<string> = new Set(['mistake', 'cluster', 'start']);
 
 /** The effects of one step. */
 interface StepRecord {
@@ -53,7 +57,9 @@ function newRecord(before: readonly NodeView[] = [], broken = 0): StepRecord {
  */
 export class Laboratory implements View {
   readonly names = AGENTS;
+  readonly #opened: ScenarioFile;
   #script: ScenarioFile;
+  #answers: Map<number, number>;
   #at = 0;
   #scenario = new Scenario();
   #events = new EventQueue();
@@ -62,11 +68,17 @@ export class Laboratory implements View {
   /** The original script and the position at which the user branched off. */
   #branch_point: { script: ScenarioFile; at: number } | undefined;
 
-  constructor(text: string) {
+  constructor(text: string, { commands, branch, answers }: Work = {}) {
     if (text.length > MAX_TEXT_LENGTH) {
       throw new ScenarioError(`the scenario is longer than ${MAX_TEXT_LENGTH} characters`);
     }
-    this.#script = withoutPrintCommands(parseScenarioFile(text));
+    this.#opened = withoutPrintCommands(parseScenarioFile(text));
+    this.#script = commands === undefined ? this.#opened : withCommands(this.#opened, commands);
+    if (branch !== undefined) {
+      this.#branch_point = { script: this.#script, at: branch.at };
+      this.#script = { ...withCommands(this.#script, branch.commands), end: '' };
+    }
+    this.#answers = new Map(answers);
     const verbs = this.#script.steps.map(({ command }) => tokenize(command)[0]);
     if (verbs.find((verb) => verb !== 'mistake') !== 'cluster') {
       throw new ScenarioError('a scenario must begin with a cluster command, such as "> cluster 3"');
@@ -75,6 +87,36 @@ export class Laboratory implements View {
 
   get script(): ScenarioFile {
     return this.#script;
+  }
+
+  /** The script as it was opened. With `work` and `at`, it determines the whole state. */
+  get openedText(): string {
+    return formatScenarioFile(this.#opened);
+  }
+
+  get work(): Work {
+    const commands = commandsOf(this.#branch_point?.script ?? this.#script);
+    const is_changed = commands.join('\n') !== commandsOf(this.#opened).join('\n');
+    return {
+      ...(is_changed && { commands }),
+      ...(this.#branch_point && {
+        branch: { at: this.#branch_point.at, commands: commandsOf(this.#script) },
+      }),
+      ...(this.#answers.size > 0 && { answers: [...this.#answers] }),
+    };
+  }
+
+  /** The index of each choice that the reader has made, by the position of its prediction. */
+  get answers(): ReadonlyMap<number, number> {
+    return this.#answers;
+  }
+
+  /** The earliest position to show. A node that has not started would never elect a leader. */
+  get first(): number {
+    const verbs = this.#script.steps.map(({ command }) => tokenize(command)[0] ?? '');
+    const end = verbs.findIndex((verb) => !SETUP_COMMANDS.has(verb));
+    const setup = end < 0 ? verbs : verbs.slice(0, end);
+    return this.stops[0] ?? Math.max(setup.lastIndexOf('start'), setup.indexOf('cluster')) + 1;
   }
 
   /** Number of executed commands. */
@@ -228,7 +270,10 @@ export class Laboratory implements View {
     this.#run(step);
     const { steps, end } = this.#script;
     if (is_next) {
-      this.#script = { steps: steps.with(at, step), end };
+      const later = steps
+        .slice(at + 1)
+        .map((one) => ({ ...one, command: withValueOf(command, one.command) }));
+      this.#script = { steps: [...steps.slice(0, at), step, ...later], end };
       this.goTo(this.#at);
       return;
     }
@@ -260,12 +305,18 @@ export class Laboratory implements View {
     return true;
   }
 
+  /** Records the index of the reader's choice, and takes the next step. */
+  predict(choice: number): void {
+    this.#answers.set(this.#at, choice);
+    this.forward();
+  }
+
   /** Steps back to the previous visible change. */
   back(): void {
     let at = this.#at - 1;
     const isSkipped = (): boolean => this.isLesson || this.#isSilent(at - 1);
     while (at > 0 && isSkipped() && this.#script.steps[at]?.prose === '') at--;
-    this.goTo(at);
+    this.goTo(Math.max(at, Math.min(this.first, this.#at)));
   }
 
   /** Most timers expire without any effect, and a message to a node that is down has none. */
@@ -278,6 +329,8 @@ export class Laboratory implements View {
   goTo(at: number): void {
     const wanted = Math.max(0, Math.min(at, this.length));
     this.#runTo(this.stops.find((stop) => stop >= wanted) ?? wanted);
+    // A prediction that lies ahead again has not been answered.
+    this.#answers = new Map([...this.#answers].filter(([asked]) => asked < this.#at));
   }
 
   #runTo(at: number): void {
@@ -378,8 +431,7 @@ export class Laboratory implements View {
   /** Normalizes a command, so that different selectors for the same messages compare equal. */
   #meaning(command: string): string {
     const [verb = '', ...words] = tokenize(command);
-    // The reader may choose the value of a client request.
-    if (verb === 'client') return [verb, ...words.filter((word) => !word.startsWith('value='))].join(' ');
+    if (verb === 'client') return withoutValue(command);
     if (!PACKET_COMMANDS.has(verb) || words[0] === 'all') return [verb, ...words].join(' ');
     try {
       const end = words.indexOf('as');

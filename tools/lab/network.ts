@@ -56,8 +56,10 @@ export class Network {
     this.#transit = this.#transit.filter((packet) => !this.#isCut(packet));
   }
 
-  heal(): void {
-    this.#cut.clear();
+  /** Restores the named agents or links, or all of them. */
+  heal(links: Tokens): void {
+    if (links.length === 0) this.#cut.clear();
+    for (const link of links) this.#cut.delete(link);
   }
 
   /**

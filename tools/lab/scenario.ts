@@ -116,7 +116,7 @@ export class Scenario {
       hold: (w) => this.#network.keep(w, true),
       copy: (w) => this.#network.keep(w, false),
       cut: (w) => this.#network.cut(w),
-      heal: () => this.#network.heal(),
+      heal: (w) => this.#network.heal(w),
       network: () => this.#showNetwork(),
       disk: (w) => this.#disk(w),
       durable: (w) => this.#durable(w),
@@ -452,6 +452,10 @@ export class Scenario {
   /** `client ann 0 connect` connects client ann to agent 0. Later commands may omit the agent. */
   #client(words: Tokens): void {
     const [name = '', second = ''] = words;
+    if (second === 'queue') {
+      const queued = settings(words);
+      return this.#clients.queue(name, Number(queued['no'] ?? 0), queued['value'] ?? '');
+    }
     const at = /^\d+$/.test(second) ? Number(second) : this.#clients.get(name)?.at;
     if (at === undefined) throw new ScenarioError(`client ${name} has no connection: specify an agent`);
     const node = this.#node(String(at));
@@ -473,7 +477,9 @@ export class Scenario {
     else if (verb === 'close') {
       this.#event(node, { type: 'client-closed', connection });
       this.#clients.close(client);
-    } else throw new ScenarioError('expected a client action: connect, request, read, query, end or close');
+    } else {
+      throw new ScenarioError('expected a client action: connect, request, queue, read, query, end or close');
+    }
   }
 
   #app(words: Tokens): void {

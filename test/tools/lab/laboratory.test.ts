@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { Laboratory } from '../../../tools/lab/laboratory.js';
+import { parseWork } from '../../../tools/lab/work.js';
 import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 
 const FREE = '> cluster 3\n> start all\n';
@@ -121,6 +122,42 @@ describe('laboratory', () => {
     lesson.goTo(5);
     expect(lesson.isWanted('drop 0->2 AcceptRequest')).to.equal(true);
     expect(lesson.isWanted('drop 0->1 AcceptRequest')).to.equal(false);
+  });
+
+  it("retransmits the reader's own value, and not the script's", () => {
+    const lab = opened(`${FREE}> elect 0\n> client ann 1 connect\n> client ann request no=1 value=old\n`);
+    until(lab, () => replies(lab).length === 1);
+    lab.goTo(4);
+    lab.do('client ann request no=1 value="my own"');
+    lab.goTo(Infinity);
+    expect(replies(lab)).to.deep.equal(['my own']);
+  });
+
+  it('holds a queued request until a node runs again', () => {
+    const lab = opened(`${FREE}> crash all\n> client ann queue no=1 value=a\n> restart all\n`);
+    until(lab, () => replies(lab).length === 1);
+    expect(replies(lab)).to.deep.equal(['a']);
+  });
+
+  it('restores its state from the opened text and the work at every position of a branched run', () => {
+    const lab = new Laboratory(
+      `${FREE}> elect 0\n> client ann 0 connect\n# One.\n> client ann request no=1 value=a\n# End.`,
+    );
+    lab.goTo(4);
+    lab.do('client ann request no=1 value=mine');
+    for (const act of [
+      (): void => lab.do('crash 0'),
+      () => lab.forward(),
+      () => lab.goTo(3),
+      () => lab.do('pause 1'),
+      () => lab.returnToScript(),
+    ]) {
+      act();
+      const copy = new Laboratory(lab.openedText, parseWork(JSON.stringify(lab.work)));
+      copy.goTo(lab.at);
+      expect([seen(copy), copy.text, copy.hasBranched]).to.deep.equal([seen(lab), lab.text, lab.hasBranched]);
+    }
+    expect(() => parseWork('{"commands":[1]}')).to.throw('malformed');
   });
 
   it('does not interpret a value as a command', () => {

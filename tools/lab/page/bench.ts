@@ -1,11 +1,13 @@
-import { useCallback, useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { labelsFor, type Label } from '../labels.js';
+import { useCallback, useEffect, useMemo, useState } from 'preact/hooks';
+import { withoutFieldNames, type Label } from '../labels.js';
+import { shortened } from '../node-view.js';
 import { Laboratory } from '../laboratory.js';
 import { Playback } from '../playback.js';
 import type { View } from '../view.js';
 import { readRecording } from '../../../src/recording/text.js';
 import { LESSONS, type Lesson } from './lessons/index.js';
-import { readLink, writeLink, type LinkTarget } from './link.js';
+import { addressOf, useAddress } from './address.js';
+import type { LinkTarget } from './link.js';
 
 /** Milliseconds per step during playback. */
 export const PACES = { slow: 2_400, steady: 1_200, quick: 400 } as const;
@@ -22,16 +24,14 @@ export interface Bench {
   readonly nextLesson: Lesson | undefined;
   /** The earliest position to which the reader can step back. */
   readonly first: number;
-  /** The index of each choice that the reader has made in this lesson, by the position of its prediction. */
-  readonly answers: ReadonlyMap<number, number>;
   /** The error from the last action, or ''. */
   readonly error_text: string;
   /** Abbreviates a value for display. */
   readonly label: Label;
   readonly isPlaying: boolean;
   readonly pace: Pace;
-  /** Runs scenario commands in order. */
-  act(...commands: readonly string[]): void;
+  /** Runs scenario commands in order. Returns false if one has failed. */
+  act(...commands: readonly string[]): boolean;
   /** Takes the next step, or opens the next lesson at the end of one. */
   forward(): void;
   /** Records the index of the reader's choice, and takes the next step. */
@@ -41,6 +41,7 @@ export interface Bench {
   returnToScript(): void;
   play(on: boolean): void;
   setPace(pace: Pace): void;
+  /** Opens another run. Throws if it is invalid, and then leaves the current one unchanged. */
   open(place: LinkTarget): void;
   /** Returns a link to the current state. */
   link(): Promise<string>;
@@ -65,7 +66,7 @@ interface Opened {
 }
 
 /** Opens a link target at its position, or by default after its setup commands. */
-function opened({ lesson, text, at }: LinkTarget): Opened {
+function opened({ lesson, text, work, at }: LinkTarget): Opened {
   const found = LESSONS.find(({ id }) => id === lesson);
   if (lesson !== undefined && found === undefined) throw new Error(`there is no lesson "${lesson}"`);
   if (text?.startsWith('{') === true) {
@@ -73,13 +74,12 @@ function opened({ lesson, text, at }: LinkTarget): Opened {
     view.goTo(Number.isFinite(at) ? at : 0);
     return { view, lab: undefined, lesson: undefined };
   }
-  const lab = new Laboratory(found?.text ?? text ?? freeText(3));
+  const lab = new Laboratory(found?.text ?? text ?? freeText(3), work);
   const { steps } = lab.script;
   // Run to the end once, so that an invalid command is reported immediately.
   if (text !== undefined) lab.goTo(steps.length);
   const first_prose = steps.findIndex(({ prose }, i) => i > 0 && prose !== '');
-  const started = steps.findIndex(({ command }) => command.startsWith('start')) + 1;
-  lab.goTo(Number.isFinite(at) ? at : first_prose < 0 ? started : first_prose);
+  lab.goTo(Math.max(lab.first, Number.isFinite(at) ? at : first_prose));
   return { view: lab, lab, lesson: found };
 }
 
@@ -90,18 +90,20 @@ export function useBench(): Bench {
   const [, redraw] = useState(0);
   const [isPlaying, play] = useState(false);
   const [pace, setPace] = useState<Pace>('steady');
-  const [answers, setAnswers] = useState<ReadonlyMap<number, number>>(new Map());
+  const [visit, setVisit] = useState(0);
   const { view, lab, lesson } = state;
 
-  const attempt = useCallback((what: () => void) => {
+  const attempt = useCallback((what: () => void): boolean => {
+    redraw((n) => n + 1);
     try {
       what();
       setErrorText('');
+      return true;
     } catch (error) {
       play(false);
       setErrorText(error instanceof Error ? error.message : String(error));
+      return false;
     }
-    redraw((n) => n + 1);
   }, []);
 
   const actions = useMemo(
@@ -117,98 +119,48 @@ export function useBench(): Bench {
       back: () => attempt(() => view.back()),
       goTo: (at: number) => attempt(() => view.goTo(at)),
       returnToScript: () => attempt(() => lab?.returnToScript()),
-      link: () => addressOf(lab, lesson, view),
+      predict: (choice: number) => attempt(() => lab?.predict(choice)),
+      link: () => addressOf(placeOf({ view, lab, lesson })),
     }),
     [view, lab, lesson, attempt],
   );
-  const open = useCallback(
+  const onLink = useCallback(
     (place: LinkTarget) => {
       play(false);
-      setAnswers(new Map());
       attempt(() => setState(opened(place)));
     },
     [attempt],
   );
-  useAddress(open, setErrorText, state, isPlaying);
+  const open = (place: LinkTarget): void => {
+    setState(opened(place));
+    setVisit(visit + 1);
+    setErrorText('');
+    play(false);
+  };
+  // A link that could not be opened stays in the URL, where the reader can correct it.
+  useAddress({ place: error_text === '' ? placeOf(state) : undefined, visit, onLink, onError: setErrorText });
   usePlaying(isPlaying, pace, state, actions.forward, play);
   const nextLesson = lab?.isOver === true ? lessonAfter(lesson) : undefined;
   const forward = (): void => {
     if (nextLesson === undefined || lab?.hasBranched === true) actions.forward();
     else open({ lesson: nextLesson.id, at: Infinity });
   };
-  const predict = (choice: number): void => {
-    setAnswers(new Map(answers).set(view.at, choice));
-    actions.forward();
-  };
-  const first = lab === undefined ? 0 : (lab.stops[0] ?? 1);
-  const label = labelsFor(valuesOf(view));
-  const seen = { view, lab, lesson, nextLesson, first, answers, error_text, label, isPlaying, pace };
-  return { ...seen, ...actions, forward, predict, open, play, setPace };
+  const first = lab?.first ?? 0;
+  const label = lab === undefined ? withoutFieldNames : shortened;
+  const seen = { view, lab, lesson, nextLesson, first, error_text, label, isPlaying, pace };
+  return { ...seen, ...actions, forward, open, play, setPace };
 }
 
 function lessonAfter(lesson: Lesson | undefined): Lesson | undefined {
   return lesson && LESSONS[LESSONS.indexOf(lesson) + 1];
 }
 
-function valuesOf({ agents }: View): string[] {
-  const cells = agents.flatMap((agent) => agent.cells);
-  return cells.filter(({ kind }) => kind === 'value').map(({ text }) => text);
+function placeOf({ view: { at }, lab, lesson }: Opened): LinkTarget {
+  if (lab === undefined) return { at };
+  return { ...(lesson === undefined ? { text: lab.openedText } : { lesson: lesson.id }), work: lab.work, at };
 }
 
-/** Builds the page URL. For a recording it contains only the position, never the content. */
-async function addressOf(
-  lab: Laboratory | undefined,
-  lesson: Lesson | undefined,
-  view: View,
-): Promise<string> {
-  const { at } = view;
-  const [page = '', before = ''] = location.href.split('#', 2);
-  if (lab === undefined) {
-    const key = new URLSearchParams(before).get('open');
-    return key === null ? page : `${page}#open=${key}&at=${at}`;
-  }
-  const is_lesson = lesson !== undefined && !lab.hasBranched;
-  return `${page}#${await writeLink(is_lesson ? { lesson: lesson.id, at } : { text: lab.text, at })}`;
-}
-
-/** Opens the target in the page URL and keeps the URL current, so that a reload restores the state. */
-function useAddress(
-  open: (place: LinkTarget) => void,
-  showError: (text: string) => void,
-  { view, lab, lesson }: Opened,
-  is_playing: boolean,
-): void {
-  const written = useRef('');
-  const [is_ready, setReady] = useState(false);
-  useEffect(() => {
-    const read = (address: string): void => {
-      readLink(new URL(address).hash)
-        .then((place) => {
-          if (place !== undefined) open(place);
-        })
-        .catch((error: unknown) =>
-          showError(`Cannot open this link; it may be incomplete or corrupt. (${String(error)})`),
-        )
-        .finally(() => setReady(true));
-    };
-    if (location.href !== written.current) read(location.href);
-    // The event is queued, so the effect below may have replaced the new address in `location` by now.
-    const follow = ({ newURL }: HashChangeEvent): void => read(newURL);
-    addEventListener('hashchange', follow);
-    return () => removeEventListener('hashchange', follow);
-  }, [open, showError]);
-  const { at } = view;
-  useEffect(() => {
-    if (!is_ready || is_playing) return;
-    void addressOf(lab, lesson, view).then((address) => {
-      if (view.at !== at) return;
-      written.current = address;
-      history.replaceState(null, '', address);
-    });
-  }, [is_ready, is_playing, view, lab, lesson, at]);
-}
-
-/** Plays until the reader must act or returns to a lesson, a violation occurs, or the cluster becomes idle. */
+/** Plays until the tab is hidden, the reader must act, a violation occurs, or the cluster becomes idle. */
 function usePlaying(
   is_playing: boolean,
   pace: Pace,
@@ -222,7 +174,10 @@ function usePlaying(
     const was_quiet = lab?.isQuiet === true;
     const timer = setInterval(() => {
       const is_done =
-        lab?.isLesson === true || lab?.ahead?.yours === true || (lab?.isQuiet === true && !was_quiet);
+        document.hidden ||
+        lab?.isLesson === true ||
+        lab?.ahead?.yours === true ||
+        (lab?.isQuiet === true && !was_quiet);
       if (!is_done) forward();
       if (is_done || view.violations.length > 0) play(false);
     }, PACES[pace]);

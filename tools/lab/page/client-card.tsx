@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { quoted } from '../command.js';
+import { quoted, settings, tokenize } from '../command.js';
 import type { LabClient } from '../clients.js';
 import { clientName } from '../names.js';
 import type { Workbench } from './bench.js';
@@ -18,19 +18,16 @@ export function ClientCard({
   readonly box: Box;
 }): JSX.Element | null {
   const [value, setValue] = useState('');
-  const { clients, nodes } = bench.lab.scenario;
+  const { clients } = bench.lab.scenario;
   const client = clients.get(NAME);
   const other = clients.all.findLast(({ name, no }) => name !== NAME && no > 0);
-  const awake = nodes.find(({ up, paused }) => up && !paused);
   const text = value === '' ? suggested(bench, client?.no ?? 0) : value;
-  const command = `client ${NAME} request no=${(client?.no ?? 0) + 1} value=${quoted(text)}`;
+  const request = `no=${(client?.no ?? 0) + 1} value=${quoted(text)}`;
+  const command = `client ${NAME} request ${request}`;
   const is_wanted = bench.lab.isWanted(command);
   const send = (event: Event): void => {
     event.preventDefault();
-    setValue('');
-    if (client?.at !== undefined) return bench.act(command);
-    const id = client === undefined || client.id === 0 ? '' : ` id=${client.id}`;
-    bench.act(`client ${NAME} ${awake?.self ?? 0} connect${id}`, command);
+    if (bench.act(...commandsToSend(bench, request))) setValue('');
   };
   if (bench.lab.isLesson && clients.all.length === 0) return null;
   return (
@@ -62,6 +59,17 @@ export function ClientCard({
   );
 }
 
+/** Sends a request, after connecting if necessary. If no running node would read it, the client queues it. */
+function commandsToSend({ lab }: Workbench, request: string): string[] {
+  const { clients, nodes } = lab.scenario;
+  const { at, id = 0 } = clients.get(NAME) ?? {};
+  const awake = nodes.filter(({ up, paused }) => up && !paused).map(({ self }) => Number(self));
+  const target = at ?? awake[0];
+  if (target === undefined || !awake.includes(target)) return [`client ${NAME} queue ${request}`];
+  const connect = `client ${NAME} ${target} connect${id === 0 ? '' : ` id=${id}`}`;
+  return [...(at === undefined ? [connect] : []), `client ${NAME} request ${request}`];
+}
+
 function Status({
   name,
   client,
@@ -83,6 +91,6 @@ function Status({
 
 /** Returns the default value: the lesson's, or else successive letters. */
 function suggested({ lab }: Workbench, request: number): string {
-  const planned = /^client .* value=(\S+)$/.exec(lab.ahead?.yours === true ? lab.ahead.command : '')?.[1];
+  const planned = lab.ahead?.yours === true ? settings(tokenize(lab.ahead.command))['value'] : undefined;
   return planned ?? String.fromCharCode('a'.charCodeAt(0) + (request % 26));
 }

@@ -1,4 +1,4 @@
-import type { JSX } from 'preact';
+import type { ComponentChildren, JSX } from 'preact';
 import { choicesOf } from '../lesson.js';
 import { PACES, type Bench, type Pace } from './bench.js';
 
@@ -6,12 +6,19 @@ import { PACES, type Bench, type Pace } from './bench.js';
 const MAX_AT_ONCE = 1_000;
 
 /** Step, play and seek controls. A lesson is read at the reader's pace, so it cannot be played. */
-export function Controls({ bench }: { readonly bench: Bench }): JSX.Element {
+export function Controls({
+  bench,
+  children,
+}: {
+  readonly bench: Bench;
+  readonly children: ComponentChildren;
+}): JSX.Element {
   const { lab, view } = bench;
   const stops = lab?.stops ?? [];
   const is_waiting = lab?.ahead?.yours === true || isPredicting(bench);
   return (
     <section class="controls" aria-label="Time">
+      {children}
       {stops.length > 0 ? <LessonProgress bench={bench} stops={stops} /> : <Timeline bench={bench} />}
       <div>
         <button

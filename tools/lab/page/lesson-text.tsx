@@ -113,9 +113,9 @@ function Prediction({
 }
 
 /** Compares the reader's choice, if any, with what the core did. */
-function Outcome({ bench: { lab, answers } }: { readonly bench: Workbench }): JSX.Element {
+function Outcome({ bench: { lab } }: { readonly bench: Workbench }): JSX.Element {
   const { at = 0, choices = [], outcome } = lab.prediction ?? {};
-  const index = answers.get(at) ?? -1;
+  const index = lab.answers.get(at) ?? -1;
   const chosen = choices[index];
   const fact = <RichText text={outcome?.text ?? ''} />;
   if (chosen === undefined || chosen === outcome) {

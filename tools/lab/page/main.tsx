@@ -10,7 +10,9 @@ import './diagram.css';
 import { LogTable } from './log-table.js';
 import { Action } from './menus.js';
 import { Diagram } from './diagram.js';
+import { useFocusRecovery } from './focus.js';
 import { CHOICE_KEYS, LessonText } from './lesson-text.js';
+import { ScrollCue } from './scroll-cue.js';
 import { StepReport } from './step-report.js';
 import { Tools } from './tools.js';
 import { VoteTable } from './vote-table.js';
@@ -18,6 +20,7 @@ import { VoteTable } from './vote-table.js';
 function Page(): JSX.Element {
   const bench = useBench();
   useKeys(bench);
+  useFocusRecovery();
   // The text scrolls in a low window, and the whole page in a narrow one. Each step must start at its top.
   const story = useRef<HTMLDivElement>(null);
   useLayoutEffect(() => {
@@ -33,7 +36,9 @@ function Page(): JSX.Element {
             {isWorkbench(bench) ? <LessonText bench={bench} /> : <RecordingInfo bench={bench} />}
             <StepReport bench={bench} />
           </div>
-          <Controls bench={bench} />
+          <Controls bench={bench}>
+            <ScrollCue story={story} />
+          </Controls>
         </div>
         <Diagram bench={bench} />
         <Tables bench={bench} />

@@ -4,6 +4,7 @@ import type { TimerName } from '../../../src/core/types/event.js';
 import type { CoreNode } from '../core-node.js';
 import type { Packet } from '../network.js';
 import type { Workbench } from './bench.js';
+import { restoreFocus } from './focus.js';
 import { JsonDialog } from './json-dialog.js';
 import type { Point } from './layout.js';
 
@@ -28,7 +29,7 @@ export function Menu({ spot, title, onClose, children }: MenuProps): JSX.Element
     document.addEventListener('pointerdown', closeOutside);
     return () => {
       document.removeEventListener('pointerdown', closeOutside);
-      setTimeout(() => focusAgain(before));
+      setTimeout(() => restoreFocus(before));
     };
     // Runs once: each selection mounts a new menu.
   }, []);
@@ -53,13 +54,6 @@ export function Menu({ spot, title, onClose, children }: MenuProps): JSX.Element
       {children}
     </div>
   );
-}
-
-/** Restores the focus, falling back to the diagram if the action removed the element. */
-function focusAgain(before: Element | null): void {
-  if (document.activeElement !== document.body) return;
-  const place = before?.isConnected === true ? before : document.querySelector('.diagram');
-  if (place instanceof HTMLElement) place.focus({ preventScroll: true });
 }
 
 interface ActionProps {
@@ -152,6 +146,7 @@ export function NodeMenu({ bench, node, onDone }: NodeMenuProps): JSX.Element {
   const { self, up, paused, pending, timers } = node;
   const { slow, network } = bench.lab.scenario;
   const action = { bench, onDone };
+  const is_cut = network.cuts.has(String(self));
   if (!up) {
     return (
       <Action {...action} command={`restart ${self}`}>
@@ -167,11 +162,9 @@ export function NodeMenu({ bench, node, onDone }: NodeMenuProps): JSX.Element {
       <Action {...action} command={paused ? `resume ${self}` : `pause ${self}`}>
         {paused ? 'Resume' : 'Pause'}
       </Action>
-      {!network.cuts.has(String(self)) && (
-        <Action {...action} command={`cut ${self}`}>
-          Disconnect
-        </Action>
-      )}
+      <Action {...action} command={`${is_cut ? 'heal' : 'cut'} ${self}`}>
+        {is_cut ? 'Reconnect' : 'Disconnect'}
+      </Action>
       {pending > 0 && (
         <Action {...action} command={`durable ${self}`}>
           Flush the disk

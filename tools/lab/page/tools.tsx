@@ -19,6 +19,14 @@ export function Tools({ bench }: { readonly bench: Bench }): JSX.Element {
       <h1>Paxos laboratory</h1>
       <nav aria-label="Laboratory tools">
         <Choice bench={bench} />
+        {bench.lab?.script.steps.every(({ prose }) => prose === '') === true && (
+          <button
+            type="button"
+            onClick={() => bench.open({ text: freeText(bench.view.agents.length), at: Infinity })}
+          >
+            Reset
+          </button>
+        )}
         {isWorkbench(bench) && (
           <button type="button" onClick={() => setTool('mistakes')}>
             {mistakes > 0 ? `Rules switched off: ${mistakes}` : 'Switch off a rule'}
@@ -123,9 +131,14 @@ function Share({ bench, onClose }: DialogProps<Workbench>): JSX.Element {
 
 function Open({ bench, onClose }: DialogProps): JSX.Element {
   const [text, setText] = useState('');
+  const [error_text, setErrorText] = useState('');
   const open = (opened: string): void => {
-    bench.open({ text: opened, at: Infinity });
-    onClose();
+    try {
+      bench.open({ text: opened, at: Infinity });
+      onClose();
+    } catch (error) {
+      setErrorText(error instanceof Error ? error.message : String(error));
+    }
   };
   return (
     <Dialog title="Open a scenario or a recording" onClose={onClose}>
@@ -149,6 +162,11 @@ function Open({ bench, onClose }: DialogProps): JSX.Element {
           onInput={({ currentTarget }) => setText(currentTarget.value)}
         />
       </label>
+      {error_text !== '' && (
+        <p class="complaint" role="alert">
+          {error_text}
+        </p>
+      )}
       <button type="button" class="main" disabled={text.trim() === ''} onClick={() => open(text)}>
         Open it
       </button>

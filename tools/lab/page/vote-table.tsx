@@ -1,7 +1,6 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import { sameDecree } from '../../../src/core/types/decree.js';
-import { shortened } from '../node-view.js';
 import type { Tally } from '../safety-checker.js';
 import { showDecree } from '../scenario-text.js';
 import type { Workbench } from './bench.js';
@@ -53,10 +52,18 @@ function Row({ bench, tally }: { readonly bench: Workbench; readonly tally: Tall
     <tr class={`${is_majority ? 'chosen' : ''} ${is_conflict ? 'conflict' : ''}`}>
       <td>{entry}</td>
       <td>{round}</td>
-      <th scope="row">{bench.label(shortened(showDecree(decree)))}</th>
+      <th scope="row" title={showDecree(decree)}>
+        {bench.label(showDecree(decree))}
+      </th>
       {nodes.map(({ self }) => (
         <td key={self}>
-          <span class={voters.has(self) ? 'vote' : ''}>{voters.has(self) ? 'accepted' : '–'}</span>
+          {voters.has(self) ? (
+            <span class="vote">
+              <span>accepted</span>
+            </span>
+          ) : (
+            '–'
+          )}
         </td>
       ))}
       <td class="result">
