@@ -1,5 +1,5 @@
 /**
- * The interval of the leader's `accept` timer (spec.md, "Liveness"). A proposal is repeated at its second
+ * The interval of the leader's `accept` timer. A proposal is repeated at its second
  * tick, and all later entries wait for it, so a fixed interval would make one lost datagram cost hundreds of
  * round trips on a fast network.
  *

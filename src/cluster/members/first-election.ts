@@ -5,7 +5,7 @@ import { NOTHING_PROMISED } from '../../core/types/round.js';
 
 /**
  * Whether this node may campaign at once, because it is the first voter of a new cluster in which all voters
- * are running (spec.md, "Liveness").
+ * are running.
  *
  * The usual wait lets an existing leader make itself heard, and the random delay separates the candidates.
  * Here no leader is expected, and only one node qualifies. If a leader exists after all, its followers reject

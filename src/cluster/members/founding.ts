@@ -7,6 +7,9 @@
  *
  * One poll is not enough, because its responses come from different moments. Between two of them, a cluster
  * may have been created and one of its volumes lost.
+ *
+ * Two nodes cannot both see unanimity for different proposals. If A saw its own proposal at B, that was before
+ * B made its final one. B polled A afterwards, and so found A's final proposal, a running node or no response.
  */
 
 /** The response of a node that waits with an empty data directory. */

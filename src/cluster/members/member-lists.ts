@@ -20,7 +20,7 @@ export function listOf({ agents, cluster }: Origin): string {
 
 /**
  * Returns the cluster name that clients see: a digest of the member list, which reveals no addresses, and of the
- * cluster's nonce, if it has one.
+ * cluster's nonce, if it has one. The nonce distinguishes a cluster that is created again at the same addresses.
  */
 export function publicClusterName(origin: Origin, nonce = ''): string {
   return createHash('sha256').update(listOf(origin)).update(nonce).digest('hex').slice(0, 16);

@@ -533,8 +533,8 @@ export class SnapshotScheduler {
   }
 
   /**
-   * Whether this node, which is behind, may download another attachment (spec.md, "Catching up with little
-   * space").
+   * Whether this node, which is behind, may download another attachment. It cannot compact the attachments of
+   * its votes above the commit index, so they must not take the space that it needs to catch up.
    */
   hasRoomFor(purpose: LaggingDownload): boolean {
     const { config, learner } = this.#options.state;

@@ -1,5 +1,5 @@
 /**
- * Decides when snapshots are replaced because the state has shrunk (spec.md, "Reclaiming space"). A deletion
+ * Decides when snapshots are replaced because the state has shrunk. A deletion
  * adds almost nothing to the log, so a quiet service would otherwise retain the deleted data for months.
  *
  * A managed program reports the size of its files. While a retained snapshot is much larger, the node takes

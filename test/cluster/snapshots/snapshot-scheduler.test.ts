@@ -530,7 +530,7 @@ describe('log retention (spec.md, "Compaction")', () => {
   });
 });
 
-describe('an application whose state shrinks (spec.md, "Reclaiming space")', () => {
+describe('an application whose state shrinks', () => {
   const LARGE_BYTES = 17 * MIB;
   const sizes = ({ snapshots }: Fixture): number[] => snapshots.complete.map(({ app_bytes }) => app_bytes);
 

@@ -54,7 +54,7 @@ function snapshotTimes({ mib, seconds = HOUR_S, is_app = false, fails = false, u
   return times;
 }
 
-describe('reclaiming the space of deleted data (spec.md, "Reclaiming space")', () => {
+describe('reclaiming the space of deleted data', () => {
   it('replaces both snapshots within a minute, with or without further writes', () => {
     expect(snapshotTimes({ mib: () => 150 })).to.deep.equal([25, 51]);
     expect(snapshotTimes({ mib: () => 150, usage: { committed: entry(3) } })).to.deep.equal([25, 51]);
