@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import type { Address, AgentStatus } from '../src/index.js';
 import type { AppPlace } from '../src/options/options.js';
 import type { Host } from '../test/support/node-host.js';
-import { makeKey } from './key.js';
+import { makeKey, type BenchKey } from './key.js';
 import { BenchNode } from './node.js';
 import { LOOPBACK } from './paths.js';
 import { freePorts } from './ports.js';
@@ -39,7 +39,7 @@ export interface ClusterOptions {
   readonly runs?: (node: number, directory: string, host: string) => readonly string[];
   /** Additional environment variables for the nodes and their applications. */
   readonly env?: Readonly<Record<string, string>>;
-  /** Whether the nodes have a cluster key. The load generator has no credentials, so only proxies can be loaded then. */
+  /** Whether the nodes have a cluster key. */
   readonly has_key?: boolean;
   /** Parent of the data directories. */
   readonly directory: string;
@@ -67,8 +67,10 @@ let clusters_made = 0;
 export class BenchCluster {
   readonly nodes: readonly BenchNode[];
   readonly directory: string;
+  readonly key: BenchKey | undefined;
 
-  private constructor(nodes: readonly BenchNode[], directory: string) {
+  private constructor(nodes: readonly BenchNode[], directory: string, key: BenchKey | undefined) {
+    this.key = key;
     this.nodes = nodes;
     this.directory = directory;
   }
@@ -109,7 +111,7 @@ export class BenchCluster {
           node_flags: profile_dir === undefined ? [] : profilingInto(profile_dir),
         }),
     );
-    const cluster = new BenchCluster(nodes, directory);
+    const cluster = new BenchCluster(nodes, directory, key);
     try {
       await Promise.all(nodes.map((node) => node.init()));
       await cluster.startAll();

@@ -2,6 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
+import { GROUP_NAMES, type GroupName } from './interfaces/groups.js';
 import { paxosdIn, PROJECT } from './paths.js';
 import { isPeerName, PEER_NAMES, type PeerName } from './peer/peers.js';
 import { startProgress } from './progress.js';
@@ -17,6 +18,7 @@ interface Flags {
   readonly gb?: readonly number[];
   readonly mb?: readonly number[];
   readonly program?: readonly string[];
+  readonly interface?: readonly GroupName[];
   readonly against?: string;
   readonly peer: readonly PeerName[];
   readonly profile?: true;
@@ -54,10 +56,14 @@ function sizesOf(text: string): number[] {
   throw new InvalidArgumentError('Expected positive numbers, separated by commas.');
 }
 
-function programsOf(text: string): string[] {
-  const names = text.split(',');
-  if (names.every((name) => FULL.programs.names.includes(name))) return names;
-  throw new InvalidArgumentError(`Valid programs are ${FULL.programs.names.join(', ')}.`);
+/** Returns a parser for a list of these names. */
+function namesOf<Name extends string>(kind: string, valid: readonly Name[]): (text: string) => Name[] {
+  return (text) =>
+    text.split(',').map((word) => {
+      const name = valid.find((one) => one === word);
+      if (name !== undefined) return name;
+      throw new InvalidArgumentError(`Valid ${kind} are ${valid.join(', ')}.`);
+    });
 }
 
 function scriptOf(checkout: string): string {
@@ -74,7 +80,8 @@ const program = new Command('bench')
   .option('--rounds <number>', 'rounds per measurement, overriding --quick and --full', roundsOf)
   .option('--gb <sizes>', 'sizes for large-directory, separated by commas', sizesOf)
   .option('--mb <sizes>', 'sizes for programs, large-state and audits, separated by commas', sizesOf)
-  .option('--program <names>', 'lived-in programs to measure, separated by commas', programsOf)
+  .option('--program <names>', 'lived-in programs to measure, separated by commas', namesOf('programs', FULL.programs.names))
+  .option('--interface <names>', `groups of interfaces to measure, separated by commas: ${GROUP_NAMES.join(', ')}`, namesOf('groups', GROUP_NAMES))
   .option('--against <dir>', 'another built checkout to compare with', scriptOf)
   .option(
     '--peer <names>',
@@ -118,7 +125,7 @@ const selection = flags.publish ? selectionFor(readFileSync(PERFORMANCE_PAGE, 'u
 
 try {
   const path = await runBench({
-    scale: { ...scale, directory, programs, state_mb, ...rounds },
+    scale: { ...scale, directory, programs, state_mb, interfaces: flags.interface ?? scale.interfaces, ...rounds },
     ...selection,
     against: flags.against,
     profile: flags.profile === true,

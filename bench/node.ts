@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Address, AgentStatus } from '../src/index.js';
 import { fetchStatus } from '../src/cli/commands/http-status.js';
+import { formatAddress } from '../src/core/types/address.js';
 import { endWithBench } from './children.js';
 import type { BenchKey } from './key.js';
 import { PAXOSD } from './paths.js';
@@ -55,6 +56,11 @@ export class BenchNode {
     this.directory = join(options.directory, `node-${options.address.port}`);
   }
 
+  /** The address of its HTTP port. */
+  get http(): string {
+    return formatAddress(this.#options.http);
+  }
+
   get pid(): number {
     return this.#child?.pid ?? 0;
   }
@@ -77,8 +83,8 @@ export class BenchNode {
 
   /** Runs `paxosd start`. Resolves when the node listens. */
   start(): Promise<void> {
-    const { http, key, flags, node_flags, env, script = PAXOSD } = this.#options;
-    const words = ['start', '--data-dir', this.directory, '--http', `${http.address}:${http.port}`];
+    const { key, flags, node_flags, env, script = PAXOSD } = this.#options;
+    const words = ['start', '--data-dir', this.directory, '--http', this.http];
     words.push(...(key === undefined ? ['--insecure'] : ['--key', key.path]));
     const format = ['--log-format', 'json'];
     const command = this.#command([...node_flags, script, ...words, ...format, ...flags, ...MORE_FLAGS]);

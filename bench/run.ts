@@ -15,6 +15,7 @@ import { failover } from './measures/failover.js';
 import { firstWrite } from './measures/first-write.js';
 import { freedSpace, leaderMemory, pausedDownloads } from './measures/footprint.js';
 import { IDLE_MEASURES } from './measures/idle.js';
+import { interfaces } from './measures/interfaces.js';
 import { audits } from './measures/audits.js';
 import { backupMemory } from './measures/backup-memory.js';
 import { backup } from './measures/backup.js';
@@ -41,6 +42,7 @@ import { figure } from './stats.js';
 
 const MEASURES: readonly Measure[] = [
   peers,
+  interfaces,
   firstWrite,
   failover,
   catchUp,

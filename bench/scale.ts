@@ -1,5 +1,6 @@
 import { LIVED_IN_NAMES } from '../test/keep/programs/lived-in/data-sets.js';
 import type { BaselineScale } from './baseline.js';
+import { GROUP_NAMES, type GroupName } from './interfaces/groups.js';
 
 /** The durations and sizes of a run. */
 export interface Scale {
@@ -28,6 +29,8 @@ export interface Scale {
   readonly footprint: { readonly idle_ms: number; readonly reclaim_ms: number; readonly backup_ms: number };
   /** Sizes of the application's database in the `large-state` and `audits` measurements. */
   readonly state_mb: readonly number[];
+  /** The groups of the `interfaces` measurement. */
+  readonly interfaces: readonly GroupName[];
   /** The lived-in programs, and the sizes of their data. */
   readonly programs: { readonly names: readonly string[]; readonly mb: readonly number[] };
   /** Sizes of the replicated directory, in ascending order, and of the upload into it. */
@@ -57,6 +60,7 @@ export const TINY: Scale = {
   transaction_mb: 3,
   footprint: { idle_ms: 1_000, reclaim_ms: 1_000, backup_ms: 3_000 },
   state_mb: [8],
+  interfaces: GROUP_NAMES,
   programs: { names: LIVED_IN_NAMES, mb: [1] },
   directory: { files: [10, 100], mb: [1, 3], upload_mb: 3, large_gb: [0.002] },
 };
@@ -78,6 +82,7 @@ export const QUICK: Scale = {
   transaction_mb: 50,
   footprint: { idle_ms: 5_000, reclaim_ms: 10_000, backup_ms: 10_000 },
   state_mb: [20],
+  interfaces: GROUP_NAMES,
   programs: { names: LIVED_IN_NAMES, mb: [30] },
   directory: { files: [100, 10_000], mb: [10, 100], upload_mb: 50, large_gb: [0.1] },
 };
@@ -98,6 +103,7 @@ export const USUAL: Scale = {
   transaction_mb: 200,
   footprint: { idle_ms: 30_000, reclaim_ms: 90_000, backup_ms: 240_000 },
   state_mb: [100],
+  interfaces: GROUP_NAMES,
   programs: { names: LIVED_IN_NAMES, mb: [30, 300] },
   directory: { files: [100, 100_000], mb: [100, 1_000], upload_mb: 200, large_gb: [0.1, 1] },
 };
@@ -118,6 +124,7 @@ export const FULL: Scale = {
   transaction_mb: 1_000,
   footprint: { idle_ms: 600_000, reclaim_ms: 300_000, backup_ms: 900_000 },
   state_mb: [100, 2_000],
+  interfaces: GROUP_NAMES,
   programs: { names: LIVED_IN_NAMES, mb: [30, 300] },
   directory: { files: [100, 100_000], mb: [100, 10_000], upload_mb: 200, large_gb: [1, 10] },
 };

@@ -17,7 +17,21 @@ export interface Load {
   readonly reads: boolean;
   /** The mean of a random pause before each request. */
   readonly pause_ms?: number;
+  /** By default, the value is one repeated letter. */
+  readonly value?: string;
+  /** Further clients that watch the first client's key. Each of their events counts as a response. */
+  readonly watchers?: number;
+  /** The client file for a paxosd cluster with a key. */
+  readonly credentials?: string | undefined;
 }
+
+/** Besides a system's main protocol, the generator has paxosd's Go library and the HTTP interfaces. */
+export type Protocol =
+  | System['protocol']
+  | 'paxosd-library'
+  | 'paxosd-http'
+  | 'paxosd-http-idempotent'
+  | 'etcd-http';
 
 /** A line of the generator's output. */
 export interface Output {
@@ -69,13 +83,14 @@ export class TurnGenerator {
   }
 
   /** Starts a generator that is already built. */
-  static run(program: string, versions = ''): TurnGenerator {
-    return new TurnGenerator(endWithBench(spawn(program, { stdio: ['pipe', 'pipe', 'inherit'] })), versions);
+  static run(program: string, versions = '', words: readonly string[] = []): TurnGenerator {
+    const child = spawn(program, words, { stdio: ['pipe', 'pipe', 'inherit'] });
+    return new TurnGenerator(endWithBench(child), versions);
   }
 
   /** Like `turn`, but a failure is returned instead of repeated, and no CPU time is measured. */
   async attempt(
-    { protocol, addresses }: Pick<System, 'protocol' | 'addresses'>,
+    { protocol, addresses }: { readonly protocol: Protocol; readonly addresses: readonly string[] },
     load: Load,
     ms: number,
   ): Promise<Output> {

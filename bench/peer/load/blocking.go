@@ -13,11 +13,16 @@ type blockingClient struct {
 }
 
 func (c blockingClient) run(j job) ([]time.Duration, error) {
+	return closedLoop(j, func(ctx context.Context) error { return c.request(ctx, j) })
+}
+
+// closedLoop repeats a request until the job's end.
+func closedLoop(j job, request func(context.Context) error) ([]time.Duration, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), max(0, time.Until(j.end))+requestTimeout)
 	defer cancel()
 	return concurrently(j.inFlight, func(int) (latencies []time.Duration, err error) {
 		for sent := time.Now(); len(latencies) == 0 || sent.Before(j.end); {
-			if err := c.request(ctx, j); err != nil {
+			if err := request(ctx); err != nil {
 				return nil, err
 			}
 			now := time.Now()

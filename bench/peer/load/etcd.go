@@ -24,12 +24,12 @@ func etcdLeads(_ int, address string) bool {
 }
 
 // Gets are linearizable by default.
-func openEtcd(address string) (client, error) {
-	c, err := connectEtcd(address)
+func openEtcd(n node) (client, error) {
+	c, err := connectEtcd(n.address)
 	if err != nil {
 		return nil, err
 	}
-	return blockingClient{
+	requests := blockingClient{
 		put: func(ctx context.Context, key, value string) error {
 			_, err := c.Put(ctx, key, value)
 			return err
@@ -42,5 +42,22 @@ func openEtcd(address string) (client, error) {
 			return found.Kvs[0].Value, nil
 		},
 		disconnect: func() { c.Close() },
-	}, nil
+	}
+	return etcdClient{requests, c}, nil
+}
+
+type etcdClient struct {
+	blockingClient
+	library *etcd.Client
+}
+
+func (c etcdClient) watch(ctx context.Context, key string) (nextEvent, error) {
+	events := c.library.Watch(ctx, key, etcd.WithCreatedNotify())
+	next := func() error {
+		if event, open := <-events; open {
+			return event.Err()
+		}
+		return errWatchEnded
+	}
+	return next, next()
 }

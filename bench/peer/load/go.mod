@@ -7,6 +7,7 @@ require (
 	github.com/nats-io/nats.go v1.56.0
 	go.etcd.io/etcd/client/v3 v3.7.5
 	go.uber.org/zap v1.28.0
+	paxosd v0.0.0
 )
 
 require (
@@ -29,3 +30,5 @@ require (
 	google.golang.org/grpc v1.83.2 // indirect
 	google.golang.org/protobuf v1.36.11 // indirect
 )
+
+replace paxosd => ../../../clients/go

@@ -4,6 +4,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -26,6 +27,12 @@ type turn struct {
 	Ms         int      `json:"ms"`
 	// If set, each client pauses for a random time with this mean before each request.
 	PauseMs int `json:"pause_ms"`
+	// The value of every key. By default, it is one letter, repeated ValueBytes times.
+	Value string `json:"value"`
+	// If set, this many further clients watch the first client's key, and each event counts as a response.
+	Watchers int `json:"watchers"`
+	// The path of a client file, for a paxosd cluster with a key.
+	Credentials string `json:"credentials"`
 }
 
 type result struct {
@@ -56,14 +63,24 @@ type client interface {
 type protocol struct {
 	// leads reports whether the node with this index and address is the leader.
 	leads func(index int, address string) bool
-	open  func(address string) (client, error)
+	open  func(node) (client, error)
 }
 
+// A node is where a client connects.
+type node struct{ address, credentials string }
+
+// anyNode stands for the leader in a protocol whose clients reach it through every node.
+func anyNode(int, string) bool { return true }
+
 var protocols = map[string]protocol{
-	"paxosd":    {paxosdLeads, openPaxosd},
-	"etcd":      {etcdLeads, openEtcd},
-	"nats":      {natsLeads, openNats},
-	"zookeeper": {zooKeeperLeads, openZooKeeper},
+	"paxosd":                 {paxosdLeads, openPaxosd},
+	"paxosd-library":         {anyNode, openLibrary},
+	"paxosd-http":            {anyNode, openPaxosdHTTP},
+	"paxosd-http-idempotent": {anyNode, openIdempotentHTTP},
+	"etcd":                   {etcdLeads, openEtcd},
+	"etcd-http":              {anyNode, openEtcdHTTP},
+	"nats":                   {natsLeads, openNats},
+	"zookeeper":              {zooKeeperLeads, openZooKeeper},
 }
 
 const (
@@ -74,18 +91,18 @@ const (
 
 var errWrongValue = errors.New("a response has another value than was written")
 
-// A pool holds the connections to one cluster, and the keys that they have created.
+// A pool holds the connections to one cluster, and the values that they have stored.
 type pool struct {
 	leader  string
 	clients []client
-	created map[string]bool
+	stored  map[string]string
 }
 
 func newPool(t turn) (*pool, error) {
 	for end := time.Now().Add(leaderTimeout); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 		for index, address := range t.Addresses {
 			if protocols[t.Protocol].leads(index, address) {
-				return &pool{leader: address, created: map[string]bool{}}, nil
+				return &pool{leader: address, stored: map[string]string{}}, nil
 			}
 		}
 	}
@@ -94,22 +111,22 @@ func newPool(t turn) (*pool, error) {
 
 // prepare connects the clients and creates their keys, outside the measured time.
 func (p *pool) prepare(t turn) ([]job, error) {
-	value := strings.Repeat("v", t.ValueBytes)
+	value := cmp.Or(t.Value, strings.Repeat("v", t.ValueBytes))
 	jobs := make([]job, t.Clients)
 	for i := range jobs {
 		if i == len(p.clients) {
-			opened, err := protocols[t.Protocol].open(p.leader)
+			opened, err := protocols[t.Protocol].open(node{p.leader, t.Credentials})
 			if err != nil {
 				return nil, err
 			}
 			p.clients = append(p.clients, opened)
 		}
-		key := fmt.Sprintf("k%d-%d", t.ValueBytes, i)
-		if !p.created[key] {
+		key := fmt.Sprintf("%s-%d-%d", t.Protocol, t.ValueBytes, i)
+		if p.stored[key] != value {
 			if _, err := p.clients[i].run(job{key: key, value: value, inFlight: 1}); err != nil {
 				return nil, err
 			}
-			p.created[key] = true
+			p.stored[key] = value
 		}
 		jobs[i] = job{key: key, value: value, reads: t.Reads, inFlight: t.InFlight}
 	}
@@ -121,6 +138,9 @@ func (p *pool) run(t turn) (result, error) {
 	if err != nil {
 		return result{}, err
 	}
+	if t.Watchers > 0 {
+		return p.runWatches(t, jobs[0])
+	}
 	start := time.Now()
 	latencies, err := concurrently(t.Clients, func(i int) ([]time.Duration, error) {
 		end := start.Add(time.Duration(t.Ms) * time.Millisecond)
@@ -130,19 +150,22 @@ func (p *pool) run(t turn) (result, error) {
 		jobs[i].end = end
 		return p.clients[i].run(jobs[i])
 	})
-	seconds := time.Since(start).Seconds()
 	if err != nil {
 		return result{}, err
 	}
+	return p.summary(latencies, time.Since(start)), nil
+}
+
+func (p *pool) summary(latencies []time.Duration, elapsed time.Duration) result {
 	slices.Sort(latencies)
 	percentile := func(p int) int64 { return latencies[p*len(latencies)/100].Microseconds() }
 	return result{
 		Responses: len(latencies),
-		Seconds:   seconds,
+		Seconds:   elapsed.Seconds(),
 		P50Us:     percentile(50),
 		P99Us:     percentile(99),
 		Leader:    p.leader,
-	}, nil
+	}
 }
 
 // runWithPauses keeps the clients from falling into step with each other, as independent users would.
@@ -179,7 +202,7 @@ func concurrently(count int, run func(int) ([]time.Duration, error)) (all []time
 	return all, first
 }
 
-// pools is indexed by the first address of each cluster.
+// pools is indexed by the protocol and the first address of each cluster.
 var pools = map[string]*pool{}
 
 // take runs a turn. After an error it disconnects, so that the next turn looks for the leader again.
@@ -187,7 +210,7 @@ func take(t turn) (result, error) {
 	if _, ok := protocols[t.Protocol]; !ok || len(t.Addresses) == 0 || t.Clients < 1 || t.InFlight < 1 {
 		return result{}, fmt.Errorf("a turn needs a known protocol, addresses, clients and in_flight: %+v", t)
 	}
-	name := t.Addresses[0]
+	name := t.Protocol + " " + t.Addresses[0]
 	if pools[name] == nil {
 		created, err := newPool(t)
 		if err != nil {
@@ -207,7 +230,9 @@ func take(t turn) (result, error) {
 
 func main() {
 	output := json.NewEncoder(os.Stdout)
-	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+	lines := bufio.NewScanner(os.Stdin)
+	lines.Buffer(nil, maxLineBytes)
+	for lines.Scan() {
 		var t turn
 		var measured result
 		err := json.Unmarshal(lines.Bytes(), &t)

@@ -49,8 +49,8 @@ func natsLeads(index int, address string) bool {
 	return cluster != nil && cluster.Leader == fmt.Sprintf("n%d", index)
 }
 
-func openNats(address string) (client, error) {
-	streams, err := connectNats(address)
+func openNats(n node) (client, error) {
+	streams, err := connectNats(n.address)
 	if err != nil {
 		return nil, err
 	}

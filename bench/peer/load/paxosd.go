@@ -3,14 +3,15 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"encoding/json/jsontext"
 	"fmt"
 	"net"
 	"strconv"
 	"time"
 )
 
-// maxLineBytes exceeds the longest response of the benchmark.
-const maxLineBytes = 256 * 1024
+// maxLineBytes exceeds the longest turn and the longest response of the benchmark.
+const maxLineBytes = 1024 * 1024
 
 // paxosdClient implements paxosd's client protocol, which the servers in bench/peer/raft accept too. It
 // pipelines its requests, and compares the responses as bytes instead of parsing them.
@@ -22,17 +23,32 @@ type paxosdClient struct {
 	output []byte
 }
 
+// quoted returns a JSON string, as JSON.stringify writes it.
+func quoted(text string) string {
+	literal, _ := jsontext.AppendQuote(nil, text)
+	return string(literal)
+}
+
+// kvExchange returns the job's request to the key-value application, and the expected response.
+func kvExchange(j job) (request, response string) {
+	response = `{"ok":true,"value":` + quoted(j.value) + "}"
+	if j.reads {
+		return `{"op":"get","key":` + quoted(j.key) + "}", response
+	}
+	return `{"op":"put","key":` + quoted(j.key) + `,"value":` + quoted(j.value) + "}", response
+}
+
 // Only the leader opens a session.
 func paxosdLeads(_ int, address string) bool {
-	c, err := openPaxosd(address)
+	c, err := openPaxosd(node{address: address})
 	if err == nil {
 		c.close()
 	}
 	return err == nil
 }
 
-func openPaxosd(address string) (client, error) {
-	connection, err := net.Dial("tcp", address)
+func openPaxosd(n node) (client, error) {
+	connection, err := net.Dial("tcp", n.address)
 	if err != nil {
 		return nil, err
 	}
@@ -42,18 +58,19 @@ func openPaxosd(address string) (client, error) {
 	reader := bufio.NewReaderSize(connection, maxLineBytes)
 	if line, _ := reader.ReadSlice('\n'); !bytes.HasPrefix(line, []byte(`{"type":10,`)) {
 		connection.Close()
-		return nil, fmt.Errorf("%s opened no session: %.300s", address, line)
+		return nil, fmt.Errorf("%s opened no session: %.300s", n.address, line)
 	}
 	return &paxosdClient{connection: connection, reader: reader, next: 1}, nil
 }
 
 func (c *paxosdClient) run(j job) (latencies []time.Duration, err error) {
 	c.connection.SetDeadline(time.Now().Add(max(0, time.Until(j.end)) + requestTimeout))
-	afterNumber := `,"value":"{\"op\":\"put\",\"key\":\"` + j.key + `\",\"value\":\"` + j.value + `\"}"}}` + "\n"
+	request, response := kvExchange(j)
+	afterNumber := `,"value":` + quoted(request) + "}}\n"
 	if j.reads {
-		afterNumber = `,"value":"{\"op\":\"get\",\"key\":\"` + j.key + `\"}"},"read":true}` + "\n"
+		afterNumber = `,"value":` + quoted(request) + `},"read":true}` + "\n"
 	}
-	expected := []byte(`"value":"{\"ok\":true,\"value\":\"` + j.value + `\"}"`)
+	expected := []byte(`"value":` + quoted(response))
 	sentAt := make([]time.Time, j.inFlight)
 	send := func(now time.Time) {
 		sentAt[c.next%j.inFlight] = now

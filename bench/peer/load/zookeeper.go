@@ -30,8 +30,8 @@ func zooKeeperLeads(_ int, address string) bool {
 
 // A read is a sync followed by a get, which is ZooKeeper's strongest read. It is not linearizable, because
 // the leader completes a sync without a quorum round trip.
-func openZooKeeper(address string) (client, error) {
-	c, _, err := zk.Connect([]string{address}, sessionTimeout, zk.WithLogInfo(false))
+func openZooKeeper(n node) (client, error) {
+	c, _, err := zk.Connect([]string{n.address}, sessionTimeout, zk.WithLogInfo(false))
 	if err != nil {
 		return nil, err
 	}
