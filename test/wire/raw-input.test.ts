@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import * as fc from 'fast-check';
-import { MAX_VALUE_COST } from '../../src/core/types/limits.js';
+import { MAX_LARGE_VALUE_COST } from '../../src/core/types/limits.js';
 import { MessageType } from '../../src/core/types/message.js';
 import { decodeMessage, encodeMessage } from '../../src/wire/codec/codec.js';
 import { InputReader } from '../../src/wire/bytes/raw-reader.js';
@@ -109,9 +109,14 @@ describe('wire: fast path for client and application input', () => {
     expect(read).to.be.greaterThan(100);
   });
 
-  it('reads a value up to the datagram limit, and falls back to the codec above it', () => {
-    const sixes = Math.floor(MAX_VALUE_COST / 6);
-    const most = ['x'.repeat(MAX_VALUE_COST), 'é'.repeat(sixes), '漢'.repeat(sixes), '\n'.repeat(sixes)];
+  it('reads a value up to the limit, and falls back to the codec above it', () => {
+    const sixes = Math.floor(MAX_LARGE_VALUE_COST / 6);
+    const most = [
+      'x'.repeat(MAX_LARGE_VALUE_COST),
+      'é'.repeat(sixes),
+      '漢'.repeat(sixes),
+      '\n'.repeat(sixes),
+    ];
     for (const value of most) {
       for (const encode of [request, response]) {
         expect(agrees(encode(value)), value.slice(0, 9)).to.equal(true);

@@ -33,12 +33,13 @@ export const VALUE = Buffer.from(',"value":');
 
 /**
  * Returns the template that matches `encodeMessage` for a type with a value and an entry, prefixed with
- * `before`.
+ * `before`. `first` is the first field of its request, which is `no` without a session.
  */
 export function templateOf<Type extends MessageType>(
   type: Type,
   from: Address,
   before = '',
+  first: 'id' | 'no' = 'id',
 ): MessageTemplate<Type> {
   const fields: Fields = MESSAGES[MESSAGE_NAMES[type] ?? 'Empty'];
   // A message with an optional field does not match the template.
@@ -46,8 +47,8 @@ export function templateOf<Type extends MessageType>(
   return {
     type,
     from,
-    opening: Buffer.from(`${before}${openingOf(type, from)}"id":`),
-    has_id: true,
+    opening: Buffer.from(`${before}${openingOf(type, from)}"${first}":`),
+    has_id: first === 'id',
     entry: 'twice',
     has_round: 'round' in fields,
     last: last === 'value' || last === '' ? undefined : Buffer.from(`,"${last}":`),
@@ -81,4 +82,5 @@ export const TEMPLATES_TO_NODE: readonly MessageTemplate<TypeToNode>[] = [
   templateToNode(MessageType.ClientRequest, 'no', 'never'),
   templateToNode(MessageType.ClientRequest, 'id', 'never'),
   templateToNode(MessageType.AppResponse, 'id', 'once'),
+  templateToNode(MessageType.AppResponse, 'no', 'once'),
 ];

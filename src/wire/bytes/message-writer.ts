@@ -33,12 +33,14 @@ interface TimedEnd {
 const NEWLINE = 0x0a;
 
 /** The total length of the labels that every such message has. */
-const LABELS_LENGTH = [NUMBER, INSIDE, OUTSIDE, VALUE].reduce((sum, { length }) => sum + length, 0);
+const LABELS_LENGTH = [INSIDE, OUTSIDE, VALUE].reduce((sum, { length }) => sum + length, 0);
 
 /** Writes the messages of one agent. */
 export class MessageWriter {
   /** Templates by message type, created on first use. */
   readonly #templates: (MessageTemplate | undefined)[] = [];
+  /** The same for reads without a session. */
+  readonly #sessionless: (MessageTemplate | undefined)[] = [];
   /** Cached, because many consecutive messages have the same time. */
   #timed: TimedEnd | undefined;
 
@@ -67,7 +69,7 @@ export class MessageWriter {
         return this.#raw(message, 0, 0, message.read, message.time_ms);
       // Messages with any other optional field always have string values.
       case MessageType.ClientResponse:
-        return this.#raw(message, 0, 0, message.read);
+        return message.members === undefined ? this.#raw(message, 0, 0, message.read) : undefined;
       default:
         return undefined;
     }
@@ -80,11 +82,12 @@ export class MessageWriter {
     read = false,
     time_ms = 0,
   ): EncodedRaw | undefined {
-    if (typeof value === 'string' || request.id === 0 || request.no === 0 || entry === 0 || request.noset) {
-      return undefined;
-    }
-    this.#templates[type] ??= templateOf(type, this.from, this.before(type));
-    const template = this.#templates[type];
+    if (typeof value === 'string' || request.no === 0 || entry === 0 || request.noset) return undefined;
+    const has_id = request.id !== 0;
+    if (!has_id && !read) return undefined;
+    const templates = has_id ? this.#templates : this.#sessionless;
+    templates[type] ??= templateOf(type, this.from, this.before(type), has_id ? 'id' : 'no');
+    const template = templates[type];
     return new EncodedRaw(template, request, value, entry, round, last, this.#end(read, time_ms));
   }
 
@@ -157,7 +160,8 @@ class EncodedRaw implements EncodedBytes {
 
   #measure(): number {
     const { template, request, entry, round, last } = this;
-    const numbers = digitsOf(request.id) + digitsOf(request.no) + 2 * digitsOf(entry);
+    const session = template.has_id ? digitsOf(request.id) + NUMBER.length : 0;
+    const numbers = session + digitsOf(request.no) + 2 * digitsOf(entry);
     const fields = sizeOfField(ROUND, round) + sizeOfField(template.last, last);
     return template.opening.length + LABELS_LENGTH + numbers + fields + this.value.length + this.end.length;
   }
@@ -165,8 +169,8 @@ class EncodedRaw implements EncodedBytes {
   writeTo(target: Buffer, at: number): number {
     const { template, request, entry } = this;
     let end = copy(template.opening, 0, template.opening.length, target, at);
-    end = writeNumber(request.id, target, end);
-    end = writeField(NUMBER, request.no, target, end);
+    end = writeNumber(template.has_id ? request.id : request.no, target, end);
+    if (template.has_id) end = writeField(NUMBER, request.no, target, end);
     end = writeField(INSIDE, entry, target, end);
     end = writeField(OUTSIDE, entry, target, end);
     end = writeField(ROUND, this.round, target, end);

@@ -7,9 +7,9 @@ import {
   type Round,
 } from '../../core/types/ids.js';
 import type { Request } from '../../core/types/decree.js';
-import { MAX_DATAGRAM_BYTES, MAX_ROUND } from '../../core/types/limits.js';
+import { MAX_ROUND } from '../../core/types/limits.js';
 import { MessageType, type Message } from '../../core/types/message.js';
-import { fitsDatagram, RawValue } from '../../core/types/value.js';
+import { fitsLog, RawValue } from '../../core/types/value.js';
 import { Cursor } from './cursor.js';
 import { WIDE_BYTES } from './datagram.js';
 import {
@@ -168,12 +168,11 @@ export class InputReader {
     );
   }
 
-  /** Parses the message in [`start`, `end`). Large values are left to the codec. */
+  /** Parses the message in [`start`, `end`). A value above the limit is left to the codec, which refuses it. */
   read(bytes: Buffer, start: number, end: number): RawMessage<TypeToNode> | undefined {
-    if (end - start > MAX_DATAGRAM_BYTES) return undefined;
     for (const reader of this.#readers) {
       const message = reader.read(bytes, start, end);
-      if (message !== undefined) return fitsDatagram(message.value) ? message : undefined;
+      if (message !== undefined) return fitsLog(message.value) ? message : undefined;
     }
     return undefined;
   }

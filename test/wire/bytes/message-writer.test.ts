@@ -52,6 +52,7 @@ describe('wire: messages with raw values', () => {
           { type: MessageType.ClientResponse, ...fields },
           { type: MessageType.LogResponse, ...fields, read: true },
           { type: MessageType.ClientResponse, ...fields, read: true },
+          { type: MessageType.ClientResponse, ...fields, read: true, ...(id === 0 && { members: 'a:1' }) },
           { type: MessageType.LogResponse, ...fields, time_ms: r + 1 },
           { type: MessageType.LogResponse, ...fields, read: true, time_ms: r + 1 },
         ] as const) {
@@ -70,7 +71,7 @@ describe('wire: messages with raw values', () => {
       }),
       { numRuns: 2_000 },
     );
-    expect(left).to.be.below(12_000);
+    expect(left).to.be.below(13_500);
   });
 
   it('falls back to the codec for a string value', () => {
