@@ -1,4 +1,3 @@
-import { quote } from './long-text.js';
 import { hash } from 'node:crypto';
 import type { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
@@ -8,15 +7,9 @@ import { HandlerFailure, LocalFailure } from './app-failures.js';
 import { credentialsFrom } from './credentials.js';
 import { Transaction, type AppDatabase } from './database.js';
 import { parseErrorText } from './errors.js';
+import { LineSplitter } from './lines.js';
 import { exit, surviveOutput } from './output.js';
-import {
-  decodeLine,
-  encodeLine,
-  formatServer,
-  MAX_LINE_LENGTH,
-  MessageType,
-  parseServers,
-} from './messages.js';
+import { decodeLine, encodeLine, formatServer, MessageType, parseServers } from './messages.js';
 import type { Received, ServerAddress } from './messages.js';
 import { ActionLimitError, PendingActions, type AppRequest, type TimedRequest } from './requests.js';
 
@@ -277,8 +270,7 @@ class WaitingLines {
   readonly #socket: Readable;
   #lines: string[] = [];
   #taken = 0;
-  /** The incomplete last line. */
-  #rest = '';
+  readonly #splitter = new LineSplitter();
   #over = false;
   #failure: Error | undefined;
   #wake: (() => void) | undefined;
@@ -292,14 +284,11 @@ class WaitingLines {
   }
 
   #put(chunk: string): void {
-    // Chunks without a newline are only concatenated, so that a long line is not scanned repeatedly.
-    const lines = chunk.includes('\n') ? (this.#rest + chunk).split('\n') : [this.#rest + chunk];
-    this.#rest = lines.pop() ?? '';
-    for (const line of lines) this.#lines.push(line);
-    if (this.#rest.length > MAX_LINE_LENGTH) {
-      this.#rest = '';
+    for (const line of this.#splitter.put(chunk)) this.#lines.push(line);
+    const { failure } = this.#splitter;
+    if (failure !== undefined) {
       this.#socket.destroy();
-      this.#end(new Error(`the node sent a line of more than ${MAX_LINE_LENGTH} characters`));
+      this.#end(failure);
     }
     if (this.#lines.length >= MAX_WAITING_LINES) this.#socket.pause();
     this.#wake?.();
@@ -307,8 +296,7 @@ class WaitingLines {
 
   #end(failure?: Error): void {
     this.#failure ??= failure;
-    if (!this.#over && this.#rest !== '') this.#lines.push(this.#rest);
-    this.#rest = '';
+    if (!this.#over) this.#lines.push(...this.#splitter.end());
     this.#over = true;
     this.#wake?.();
   }
@@ -536,7 +524,7 @@ function answerLine(
     return encodeLine({ type, request: { id, no }, entry, value: answer, read });
   }
   // Fast path for the common case: the same bytes as `encodeLine`, without visiting each member.
-  const value = quote(answer);
+  const value = JSON.stringify(answer);
   const end = read ? ',"read":true}' : '}';
   return `{"type":${type},"request":{"id":${id},"no":${no}},"entry":${entry},"value":${value}${end}\n`;
 }

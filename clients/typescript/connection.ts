@@ -1,9 +1,9 @@
 import type { Socket } from 'node:net';
-import split2 from 'split2';
 import { openSocket, type Access } from './access.js';
+import { LineSplitter } from './lines.js';
 import { reasonOf } from './lookup.js';
 import type { ClusterInfo } from './cluster-info.js';
-import { decodeLine, encodeLine, MAX_LINE_LENGTH, MessageType, ProtocolError } from './messages.js';
+import { decodeLine, encodeLine, MessageType, ProtocolError } from './messages.js';
 import type { Received, ServerAddress } from './messages.js';
 
 /** A message-oriented connection to a node. `onClosed` is called once, and no message follows it. */
@@ -15,6 +15,8 @@ export class Connection {
   /** The token and cluster name to add to the first message. */
   #first: { readonly token?: string; readonly cluster?: string } | undefined;
   readonly #clusterInfo: ClusterInfo | undefined;
+  /** The lines that wait for `#flush`. A system call costs more than encoding a request. */
+  #output = '';
   /** Closed by the peer or by an error. */
   #ended = false;
   /** Closed by the owner. */
@@ -38,19 +40,31 @@ export class Connection {
     this.#first = { ...(token !== undefined && { token }), ...(cluster !== undefined && { cluster }) };
     socket.on('error', (error) => this.#end(access.credentials?.explain(error) ?? reasonOf(error)));
     this.#socket.on('close', () => this.#end(NODE_CLOSED));
-    const lines = split2('\n', { maxLength: MAX_LINE_LENGTH });
-    lines.on('data', (line: string) => this.#take(line));
-    lines.on('error', (error: Error) => this.#end(error.message));
-    lines.on('end', () => this.#end(NODE_CLOSED));
-    this.#socket.pipe(lines);
+    const lines = new LineSplitter();
+    socket.setEncoding('utf8');
+    socket.on('data', (chunk: string) => {
+      for (const line of lines.put(chunk)) this.#take(line);
+      const { failure } = lines;
+      if (failure !== undefined) this.#end(failure.message);
+    });
+    socket.on('end', () => {
+      for (const line of lines.end()) this.#take(line);
+      this.#end(NODE_CLOSED);
+    });
   }
 
-  /** Sends one message. Does nothing if the connection is closed. */
+  /** Sends one message, together with the others of this turn. Does nothing if the connection is closed. */
   send(message: object): void {
     if (this.#ended || this.#dropped) return;
     const first = this.#first;
     this.#first = undefined;
-    this.#socket.write(encodeLine(first === undefined ? message : { ...message, ...first }));
+    if (this.#output === '') process.nextTick(() => this.#flush());
+    this.#output += encodeLine(first === undefined ? message : { ...message, ...first });
+  }
+
+  #flush(): void {
+    if (!this.#socket.destroyed) this.#socket.write(this.#output);
+    this.#output = '';
   }
 
   /** Queues events until `handOver`, because messages may follow the handshake in the same chunk. */

@@ -1,5 +1,5 @@
 import { closeSync, createReadStream, openSync, writeFileSync } from 'node:fs';
-import { isLong, isPrintable, quote } from './long-text.js';
+import { isLong, isPrintable } from './long-text.js';
 
 /**
  * A request to the key-value application (clients/README.md, "Key-value application"). Responses are
@@ -39,6 +39,9 @@ const PLAIN_PUT = new RegExp(`^\\{"op":"put","key":${PLAIN_STRING},"value":${PLA
 const PLAIN_GET = new RegExp(`^\\{"op":"get","key":${PLAIN_STRING}\\}$`);
 /** The prefix of such a put, up to its value. */
 const PLAIN_PUT_OPENING = new RegExp(`^\\{"op":"put","key":${PLAIN_STRING},"value":(?=")`);
+/** The rest of such a put, if its value is written as JSON.stringify would write it, so that it can be copied. */
+const LITERAL = '[^"\\\\\\x00-\\x1f\\ud800-\\udfff]*';
+const CANONICAL_END = new RegExp(`^"${LITERAL}(?:\\\\["\\\\bfnrt]${LITERAL})*"\\}$`);
 
 /** Size of the write buffer for snapshots, in characters. */
 const WRITTEN_AT_ONCE = 256 * 1024;
@@ -145,8 +148,9 @@ export class KvStore {
     const first = opening.length + 1;
     const isPlain =
       value.endsWith('"}') && value.indexOf('"', first) === last && !value.includes('\\', first);
-    if (!isPlain || !isPrintable(value)) return this.#answer(value, true);
-    return this.#putPlain(key, value.slice(opening.length));
+    const end = value.slice(opening.length);
+    const mayCopy = (isPlain && isPrintable(value)) || CANONICAL_END.test(end);
+    return mayCopy ? this.#putPlain(key, end) : this.#answer(value, true);
   }
 
   /**
@@ -166,7 +170,7 @@ export class KvStore {
 }
 
 function grant(value: string): string {
-  return `${GRANTED}${quote(value)}}`;
+  return `${GRANTED}${JSON.stringify(value)}}`;
 }
 
 function refuse(error: string): string {

@@ -1,15 +1,12 @@
 /**
- * Fast JSON encoding and decoding of long strings. JSON.stringify inspects every character. If few characters
- * need escaping, searching for them is several times faster.
+ * Fast decoding of long JSON strings. JSON.parse inspects every character. If few characters are escaped,
+ * searching for them is several times faster.
  */
 
-/** Shorter strings are faster with JSON.stringify. */
+/** Shorter strings are faster with JSON.parse. */
 const LONG = 1024;
 
-/**
- * So are strings with more than `FEW` quotes or backslashes plus one per `RARE` characters, such as JSON
- * documents.
- */
+/** So are strings with more than `FEW` backslashes plus one per `RARE` characters, such as JSON documents. */
 const FEW = 12;
 const RARE = 256;
 
@@ -31,13 +28,6 @@ function isRare(text: string, character: string): boolean {
   let at = text.indexOf(character);
   for (let left = FEW + text.length / RARE; at >= 0 && left > 0; left--) at = text.indexOf(character, at + 1);
   return at < 0;
-}
-
-/** Equivalent to JSON.stringify. */
-export function quote(text: string): string {
-  const isPlain = isLong(text) && isRare(text, '"') && isRare(text, '\\') && isPrintable(text);
-  if (!isPlain) return JSON.stringify(text);
-  return `"${text.replaceAll('\\', '\\\\').replaceAll('"', '\\"')}"`;
 }
 
 /**

@@ -109,20 +109,27 @@ export class ProtocolError extends Error {
 
 /** Encodes a message as one line of JSON, including the newline and omitting zero values. */
 export function encodeLine(message: object): string {
-  return `${JSON.stringify(message, withoutZero)}\n`;
+  return `${JSON.stringify(withoutZeros(message))}\n`;
 }
 
-function withoutZero(_key: string, value: unknown): unknown {
-  const isZero =
-    value === 0 || value === '' || value === false || (Array.isArray(value) && value.length === 0);
-  return isZero ? undefined : value;
+/** Returns a copy, because a replacer function would make JSON.stringify several times slower. */
+function withoutZeros(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(withoutZeros);
+  if (!isObject(value)) return value;
+  const copy: Record<string, unknown> = {};
+  for (const [name, member] of Object.entries(value)) if (!isZero(member)) copy[name] = withoutZeros(member);
+  return copy;
+}
+
+function isZero(value: unknown): boolean {
+  return value === 0 || value === '' || value === false || (Array.isArray(value) && value.length === 0);
 }
 
 const NUMBER = '([1-9]\\d{0,14})';
 /** The prefix of a LogResponse as nodes write it, up to its value. */
 const LOG_RESPONSE = new RegExp(
   `^\\{"type":${MessageType.LogResponse},"fromaddress":"[\\d.]+","fromport":"\\d+",` +
-    `"request":\\{"id":${NUMBER},"no":${NUMBER},"entry":${NUMBER}(,"noset":true)?\\},"entry":${NUMBER},"value":(?=")`,
+    `"request":\\{(?:"id":${NUMBER},)?"no":${NUMBER},"entry":${NUMBER}(,"noset":true)?\\},"entry":${NUMBER},"value":(?=")`,
 );
 /** The optional fields after the value: the read flag and the timestamp. */
 const END = /(,"read":true)?(?:,"time_ms":([1-9]\d{0,14}))?\}$/;
@@ -135,7 +142,7 @@ const END_LENGTH = ',"read":true,"time_ms":123456789012345}'.length;
 export function decodeLogResponse(line: string): Received | undefined {
   const parts = LOG_RESPONSE.exec(line);
   if (parts === null || !line.endsWith('}')) return undefined;
-  const [opening, id, no, , noset, entry] = parts;
+  const [opening, id = 0, no, , noset, entry] = parts;
   const [end = '}', read, time_ms = 0] = line.endsWith('"}') ? [] : (END.exec(line.slice(-END_LENGTH)) ?? []);
   const value = parseString(line.slice(opening.length, -end.length));
   if (value === undefined) return undefined;
