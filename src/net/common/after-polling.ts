@@ -6,3 +6,16 @@
 export function afterPolling(callback: () => void): void {
   setImmediate(() => setImmediate(callback));
 }
+
+let next_poll: Promise<void> | undefined;
+
+/** Like `afterPolling`. Callers that wait for the same poll phase continue together, so their output is batched. */
+export function polled(): Promise<void> {
+  next_poll ??= new Promise((resolve) => {
+    setImmediate(() => {
+      next_poll = undefined;
+      setImmediate(resolve);
+    });
+  });
+  return next_poll;
+}

@@ -25,10 +25,13 @@ export function whyNotFromPage(headers: IncomingHttpHeaders): string | undefined
  * Returns an error message unless the Host header is an IP address, a known name or a name that cannot exist
  * in the public DNS.
  */
-export function whyNotUnderName(host: string | undefined, known: readonly string[]): string | undefined {
+export function whyNotUnderName(
+  host: string | undefined,
+  known: () => readonly string[],
+): string | undefined {
   const name = nameIn(host);
   const is_local = !name.includes('.') || name.endsWith('.localhost');
-  if (name !== '' && (is_local || isIP(name) !== 0 || known.some((one) => one.toLowerCase() === name))) {
+  if (name !== '' && (is_local || isIP(name) !== 0 || known().some((one) => one.toLowerCase() === name))) {
     return undefined;
   }
   return (

@@ -193,7 +193,7 @@ function whyRebound(
   has_token: boolean,
   names: Served['names'],
 ): string | undefined {
-  return has_token || host === undefined ? undefined : whyNotUnderName(host, names());
+  return has_token || host === undefined ? undefined : whyNotUnderName(host, names);
 }
 
 /** Removes the arguments of commands and the users' values, unless the client's role permits them. */
@@ -228,15 +228,16 @@ function send(response: ServerResponse, answer: Answer): void {
   const { code, type, body, send_timeout_ms = SEND_TIMEOUT_MS } = answer;
   // Responses are short-lived and specific to one client.
   const headers = { 'cache-control': 'no-store', ...answer.headers, 'content-type': type };
-  response.setTimeout(send_timeout_ms, () => response.destroy());
-  if (typeof body !== 'string') {
+  if (typeof body === 'string') {
+    response.writeHead(code, { ...headers, 'content-length': Buffer.byteLength(body) }).end(body);
+    // The kernel usually accepts the whole response at once, and then no timer is needed.
+    if (response.writableLength === 0) return;
+  } else {
     response.writeHead(code, headers);
     // The client may have disconnected.
     pipeline(yieldingBetween(body), response).catch(() => undefined);
-    return;
   }
-  const length = Buffer.byteLength(body);
-  response.writeHead(code, { ...headers, 'content-length': length }).end(body);
+  response.setTimeout(send_timeout_ms, () => response.destroy());
 }
 
 /** Yields to the event loop between chunks. */

@@ -17,6 +17,8 @@ export class TokenCheck {
   readonly #guard: AuthConfig;
   readonly #auth_listener: AuthListener;
   readonly #connections = new WeakMap<Socket, IncomingConnection>();
+  /** The last valid token of each connection. As over TCP, only its expiry and the keys are checked again. */
+  readonly #verified = new WeakMap<Socket, { readonly token: string; readonly access: Access }>();
 
   /** `idle_ms` is the idle timeout for clients without a token. */
   constructor(server: Server, guard: AuthConfig, idle_ms: number) {
@@ -51,13 +53,22 @@ export class TokenCheck {
     if (incoming?.is_plain !== false && this.#guard.plain !== 'all' && !isLocal(socket)) {
       return json(403, { error: OVER_TLS });
     }
-    const access = new Access(this.#guard);
-    const token = bearerToken(headers);
-    const denial = token === undefined ? undefined : access.show(token);
-    if (denial !== undefined) return unknown(denial);
+    const access = this.#accessWith(bearerToken(headers), socket);
+    if (typeof access === 'string') return unknown(access);
     if (access.whyNotAs(open_to) !== undefined) return unknown(TOKEN_REQUIRED);
     incoming?.know();
     return undefined;
+  }
+
+  /** Returns the permissions of a token, or why it is invalid. */
+  #accessWith(token: string | undefined, socket: Socket): Access | string {
+    if (token === undefined) return new Access(this.#guard);
+    const last = this.#verified.get(socket);
+    if (last?.token === token && last.access.whyOver() === undefined) return last.access;
+    const access = new Access(this.#guard);
+    const denial = access.show(token);
+    if (denial === undefined) this.#verified.set(socket, { token, access });
+    return denial ?? access;
   }
 
   close(): void {

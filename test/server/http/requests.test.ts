@@ -598,7 +598,9 @@ describe('server: requests over HTTP', () => {
       expect((await send('GET', path)).status, path).to.equal(500);
     }
     for (const [method, path] of ALL) {
-      expect((await send(method, path, bodyFor(method))).status).to.equal(500);
+      expect(
+        (await send(method, path, { ...bodyFor(method), headers: { host: 'db-1.example' } })).status,
+      ).to.equal(500);
     }
     expect([...seen].sort()).to.eql([...described].sort());
   });

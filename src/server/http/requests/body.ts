@@ -130,9 +130,11 @@ function charsetOf(headers: IncomingMessage['headers']): string {
   return /charset="?([\w-]+)/i.exec(headers['content-type'] ?? '')?.[1] ?? 'utf-8';
 }
 
+const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+
 function decode(bytes: Buffer): Body {
   try {
-    return { text: new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes) };
+    return { text: UTF8.decode(bytes) };
   } catch {
     return refused(400, 'malformed', 'the body is not valid UTF-8; encode binary data as base64');
   }

@@ -20,13 +20,15 @@ import type { Answer as Reply, WatchEvent, RequestError } from 'paxosd/client';
 import type { Role } from '../../../keys/roles.js';
 import { allowed, type Answer, type ClientAccess, type RequestRoutes } from '../routes.js';
 import { Bodies } from './body.js';
+import { clientLibrary } from './client-library.js';
+import { disconnectionOf } from './disconnection.js';
 import type { Right } from './node-credentials.js';
 import { eventStream, lastEntry, NO_EVENTS, wantsEvents, type WatchUpdate } from './events.js';
 import type { OpenStreams } from './open-streams.js';
 import type { Key, RequestForwarder } from './request-forwarder.js';
 import { refused, statusOf, wantsText, write, type Answered, type Outcome, type Refused } from './outcome.js';
 import { whyUnsupported } from './unsupported.js';
-import { afterPolling } from '../../../net/common/after-polling.js';
+import { polled } from '../../../net/common/after-polling.js';
 import { whyNotFromPage, whyNotUnderName } from '../cross-site.js';
 
 export interface RequestHandlerOptions {
@@ -54,8 +56,8 @@ interface RequestContext {
   readonly signal: AbortSignal;
   /** False as soon as the client's end of the connection has arrived, which precedes `signal`. */
   readonly isConnected: () => boolean;
-  /** Registers the request as an event stream. Returns the reason if there is no room for it. */
-  readonly openStream: () => string | undefined;
+  /** Registers the request as an event stream. Returns the signal that ends it, or why there is no room for it. */
+  readonly openStream: () => AbortSignal | string;
   /** Set for a watch: the entry of the last event that the client received, or null if it has none. */
   readonly since: number | null | Refused | undefined;
 }
@@ -132,8 +134,6 @@ export class RequestHandler implements RequestRoutes {
         as_text,
       );
     }
-    const gone = new AbortController();
-    response.once('close', () => gone.abort());
     const body = (): ReturnType<Bodies['read']> => this.#bodies.read(request, response);
     const right: Right = refusalTo('write') === undefined ? 'write' : 'read';
     this.#open++;
@@ -141,9 +141,9 @@ export class RequestHandler implements RequestRoutes {
       const key = action.is_keyed && readKey(request.headers['idempotency-key']);
       if (key === 'none') return write(NO_KEY, as_text);
       const since = watchedSince(request);
-      const openStream = (): string | undefined => this.#options.streams.add(gone);
+      const openStream = (): AbortSignal | string => this.#openStream(response);
       const isConnected = (): boolean => request.socket.readable;
-      const { signal } = gone;
+      const signal = disconnectionOf(request.socket);
       const context = { forwarder, body, key, name, right, signal, isConnected, openStream, since };
       const answer = write(await action.act(context), as_text);
       if (typeof answer.body === 'string') return answer;
@@ -151,6 +151,13 @@ export class RequestHandler implements RequestRoutes {
     } finally {
       this.#open--;
     }
+  }
+
+  #openStream(response: ServerResponse): AbortSignal | string {
+    const stream = new AbortController();
+    if (response.closed) stream.abort();
+    else response.once('close', () => stream.abort());
+    return this.#options.streams.add(stream) ?? stream.signal;
   }
 
   close(): void {
@@ -162,8 +169,9 @@ export class RequestHandler implements RequestRoutes {
    * its host name is not checked.
    */
   #denialOf({ headers }: IncomingMessage, has_token: boolean): string | undefined {
-    const names = has_token ? undefined : this.#options.names();
-    return whyNotFromPage(headers) ?? (names && whyNotUnderName(headers.host, names));
+    return (
+      whyNotFromPage(headers) ?? (has_token ? undefined : whyNotUnderName(headers.host, this.#options.names))
+    );
   }
 }
 
@@ -235,13 +243,16 @@ async function readName(context: RequestContext): Promise<Outcome> {
  * status. A reconnecting client always gets 200, because browsers stop reconnecting after an error status.
  */
 async function watch(
-  { forwarder, right, signal, openStream, since = null }: RequestContext,
+  { forwarder, right, openStream, since = null }: RequestContext,
   value: string,
   read: (event: WatchEvent) => WatchUpdate | undefined,
 ): Promise<Outcome> {
   if (since !== null && typeof since !== 'number') return since;
-  const full = openStream();
-  if (full !== undefined) return since !== null ? { stream: NO_EVENTS } : refused(503, 'overloaded', full);
+  const opened = openStream();
+  if (typeof opened === 'string') {
+    return since !== null ? { stream: NO_EVENTS } : refused(503, 'overloaded', opened);
+  }
+  const signal = opened;
   const all = forwarder.watch(value, right, signal, since ?? 0);
   if (since !== null) {
     const restart = (): AsyncIterable<WatchEvent> => forwarder.watch(value, right, signal, 0);
@@ -304,7 +315,7 @@ async function getKey(context: RequestContext): Promise<Outcome> {
   const { forwarder, name, right, signal, since } = context;
   const key = decodeName(name);
   if (key === undefined) return BAD_NAME;
-  const { decodeKvAnswer, encodeKvRequest } = await import('paxosd/client');
+  const { decodeKvAnswer, encodeKvRequest } = await clientLibrary();
   const query = encodeKvRequest({ op: 'get', key });
   if (since !== undefined) {
     return watch(context, query, ({ value, entry }) => {
@@ -324,7 +335,7 @@ async function putKey(context: RequestContext): Promise<Outcome> {
   if (key === undefined) return BAD_NAME;
   const body = await context.body();
   if ('status' in body) return body;
-  const { decodeKvAnswer, encodeKvRequest } = await import('paxosd/client');
+  const { decodeKvAnswer, encodeKvRequest } = await clientLibrary();
   const outcome = await log(context, encodeKvRequest({ op: 'put', key, value: body.text }));
   if ('status' in outcome) return outcome;
   const answer = decodeKvAnswer(outcome.value);
@@ -353,7 +364,7 @@ async function log(
 ): Promise<Answered | Refused> {
   // After a pause of this node, the end of the connection may be queued directly behind the request. The client
   // has then retried elsewhere, and this late copy would undo its later writes.
-  await new Promise<void>((resolve) => afterPolling(resolve));
+  await polled();
   if (!isConnected()) return ABANDONED;
   const send = () =>
     key === undefined ? forwarder.request(value, signal) : forwarder.requestOnce(key, value);

@@ -14,6 +14,7 @@
  * - A `Client` is closed with its last request, unless it holds this node's own session.
  */
 import { setTimeout as pause } from 'node:timers/promises';
+import { clientLibrary } from './client-library.js';
 import type { Right } from './node-credentials.js';
 import type { Answer, Client, WatchEvent, RequestError, Session } from 'paxosd/client';
 
@@ -176,7 +177,7 @@ export class ClusterForwarder implements RequestForwarder {
 
   async #requestAs({ id, no }: Key, value: string, timeout_ms: number): Promise<Answer> {
     const make = await this.#clientFactory('write');
-    const { DefiniteError, isLoggable } = await import('paxosd/client');
+    const { DefiniteError, isLoggable } = await clientLibrary();
     const refuse = (code: string, text: string): never => {
       throw new DefiniteError(code, text, { id, no, value });
     };
@@ -201,7 +202,7 @@ export class ClusterForwarder implements RequestForwarder {
   /** Returns a synchronous factory for clients, after loading everything that it needs. */
   async #clientFactory(right: Right): Promise<(session?: Session) => SharedClient> {
     const credentials = await this.#options.credentials(right);
-    const { Client } = await import('paxosd/client');
+    const { Client } = await clientLibrary();
     return (session) => {
       const servers = this.#options.servers();
       const client = new Client({
