@@ -79,8 +79,9 @@ class Connection(asyncio.Protocol):
             self._first["cluster"] = cluster_info.cluster
         self.on_message = on_message
         self.on_closed = on_closed
-        # Output buffered until the connection is open.
-        self._early = b""
+        # Lines that wait until the connection is open, and then until the loop has run its ready callbacks,
+        # because a system call for each would cost more than encoding it.
+        self._output: list[bytes] = []
         self._cluster_info = cluster_info
         self._socket: socket.socket | None = None
         self._transport: asyncio.Transport | None = None
@@ -146,7 +147,7 @@ class Connection(asyncio.Protocol):
         self._transport = cast(asyncio.Transport, transport)
         if self._over:
             return self._transport.abort()
-        self._transport.write(self._early)
+        self._flush()
 
     def data_received(self, data: bytes) -> None:
         self._rest += data
@@ -187,10 +188,14 @@ class Connection(asyncio.Protocol):
         if self._first:
             message = {**message, **self._first}
             self._first = {}
-        if self._transport is None:
-            self._early += encode_line(message)
-        else:
-            self._transport.write(encode_line(message))
+        self._output.append(encode_line(message))
+        if self._transport is not None and len(self._output) == 1:
+            asyncio.get_running_loop().call_soon(self._flush)
+
+    def _flush(self) -> None:
+        output, self._output = self._output, []
+        if self._transport is not None and not self._over:
+            self._transport.write(b"".join(output))
 
     def drop(self) -> None:
         """Closes the connection without notifying its owner."""

@@ -23,6 +23,7 @@ from .messages import (
     PING,
     Received,
     Server,
+    is_loggable,
     is_pong,
     parse_error_text,
     value_cost,
@@ -252,10 +253,11 @@ class Core:
     def _send_in_order(self, connection: Connection) -> None:
         """Sends retries and then new requests. None overtakes a request that waits for its backoff."""
         for pending in self.numbered.values():
+            if pending.in_flight:
+                continue
             if pending.is_backing_off:
                 return
-            if not pending.in_flight:
-                self._send(pending, connection)
+            self._send(pending, connection)
         while self.waiting:
             pending = self.waiting[0]
             if self.throttle.should_shed(pending.timeout_ms, pending.deadline_ms):
@@ -509,8 +511,7 @@ class Core:
 def checked(value: str) -> str:
     """Normalizes a value for sending. Raises DefiniteError if it is too large."""
     value = well_formed(value)
-    cost = value_cost(value)
-    if cost <= MAX_VALUE_COST:
+    if is_loggable(value):
         return value
-    text = f"the value has size {cost}, which exceeds the limit of {MAX_VALUE_COST}"
+    text = f"the value has size {value_cost(value)}, which exceeds the limit of {MAX_VALUE_COST}"
     raise DefiniteError("value-too-large", text, Asked(0, 0, value))

@@ -20,6 +20,12 @@ from .process import current_process
 CLOSED = "the client was closed"
 
 
+class _WakeUp:
+    """A scheduled run of the jobs. Until it begins, it also covers the jobs that are posted later."""
+
+    has_begun = False
+
+
 class IoThread:
     """Runs a `Core`. The thread starts with the first job, because many programs fork before that."""
 
@@ -35,6 +41,7 @@ class IoThread:
         self._is_released = False
         self._is_native = not threads_are_greenlets()
         self._jobs: deque[Callable[[], object]] = deque()
+        self._wake_up: _WakeUp | None = None
         self._posted = itertools.count()
         self._loop: PrivateLoop | None = None
         self._thread: threading.Thread | None = None
@@ -70,10 +77,19 @@ class IoThread:
         elif next(self._posted) == 0:
             self._start()
         elif self._loop is not None:
-            try:
-                self._loop.call_soon_threadsafe(self._run_jobs)
-            except RuntimeError:
-                pass  # the thread has closed the loop, and is about to call `_end`
+            self._wake(self._loop)
+
+    def _wake(self, loop: PrivateLoop) -> None:
+        last = self._wake_up
+        if last is not None and not last.has_begun:
+            return
+        wake_up = _WakeUp()
+        try:
+            loop.call_soon_threadsafe(self._run_jobs, wake_up)
+        except RuntimeError:
+            return  # the thread has closed the loop, and is about to call `_end`
+        # Recorded only now, because a signal handler may raise before it is scheduled.
+        self._wake_up = wake_up
 
     def release(self) -> None:
         self._is_released = True
@@ -131,13 +147,14 @@ class IoThread:
         # gevent binds a selector to the native thread that creates it.
         loop = PrivateLoop()
         try:
-            loop.call_soon(self._run_jobs)
+            loop.call_soon(self._run_jobs, _WakeUp())
             self._loop = loop
             loop.run_forever()
         finally:
             loop.close()
 
-    def _run_jobs(self) -> None:
+    def _run_jobs(self, wake_up: _WakeUp) -> None:
+        wake_up.has_begun = True
         # Later jobs have their own wake-up, so that a busy caller cannot starve the connections.
         for _ in range(len(self._jobs)):
             job = self._jobs.popleft()

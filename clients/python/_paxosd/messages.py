@@ -33,6 +33,8 @@ def without_secrets(text: str) -> str:
 
 def well_formed(text: str) -> str:
     """Joins surrogate pairs, so that equal texts compare equal."""
+    if text.isascii():
+        return text
     return text.encode("utf-16-le", "surrogatepass").decode("utf-16-le", "surrogatepass")
 
 
@@ -51,12 +53,21 @@ def encode_line(message: dict[str, Any]) -> bytes:
     return (to_json(_without_zero(message)) + "\n").encode("utf-8")
 
 
-def _without_zero(fields: Any) -> Any:
-    if isinstance(fields, list):
-        return [_without_zero(field) for field in fields]
-    if not isinstance(fields, dict):
-        return fields
-    return {name: _without_zero(field) for name, field in fields.items() if field not in (0, "", False)}
+def _without_zero(fields: dict[str, Any]) -> dict[str, Any]:
+    kept = {}
+    for name, field in fields.items():
+        if isinstance(field, dict):
+            kept[name] = _without_zero(field)
+        elif isinstance(field, list):
+            kept[name] = [_without_zero(item) if isinstance(item, dict) else item for item in field]
+        elif field not in (0, ""):
+            kept[name] = field
+    return kept
+
+
+def is_loggable(value: str) -> bool:
+    """Whether nodes accept a value of this size. No character costs more than 12."""
+    return 12 * len(value) <= MAX_VALUE_COST or value_cost(value) <= MAX_VALUE_COST
 
 
 def value_cost(value: str) -> int:
@@ -79,21 +90,21 @@ class Received(NamedTuple):
     no: int
     noset: bool
     entry: int
-    value: str
+    value: str = ""
     # Marks a read-only request or its response. Neither has a log entry.
-    read: bool
+    read: bool = False
     # In a LogResponse without an entry: the path of the snapshot to save or load.
-    save: str
-    load: str
-    error: str
-    leaderaddress: str
-    leaderport: str
+    save: str = ""
+    load: str = ""
+    error: str = ""
+    leaderaddress: str = ""
+    leaderport: str = ""
     # In a ClientRedirect: the leader's IP address, if `leaderaddress` is a host name.
-    leaderhost: str
+    leaderhost: str = ""
     # In a ClientConn: the member addresses, if they have changed.
-    members: str
+    members: str = ""
     # In a ClientConn: the cluster name.
-    cluster: str
+    cluster: str = ""
     # The response is sent again whenever it changes.
     watch: bool = False
     # In a LogResponse: the time at which the value was logged, in milliseconds since the Unix epoch.
@@ -139,30 +150,20 @@ def _flatten(parsed: Any) -> Received:
     request = parsed.get("request", {})
     if not isinstance(request, dict):
         raise ProtocolError("request must be an object")
+    # Most fields are absent, and looking for each would take longer than parsing the line.
+    present = {name: _READERS[name](parsed, name) for name in parsed if name in _READERS}
     return Received(
-        type=_integer(parsed, "type"),
-        id=_integer(request, "id"),
-        no=_integer(request, "no"),
-        noset=request.get("noset") is True,
-        entry=_integer(parsed if "entry" in parsed else request, "entry"),
-        value=_text(parsed, "value"),
-        read=parsed.get("read") is True,
-        save=_text(parsed, "save"),
-        load=_text(parsed, "load"),
-        commit=_text(parsed, "commit"),
-        error=_text(parsed, "error"),
-        leaderaddress=_text(parsed, "leaderaddress"),
-        leaderport=_text(parsed, "leaderport"),
-        leaderhost=_text(parsed, "leaderhost"),
-        members=_text(parsed, "members"),
-        cluster=_text(parsed, "cluster"),
-        watch=parsed.get("watch") is True,
-        time_ms=_integer(parsed, "time_ms"),
-        later=parsed.get("later") is True,
-        called=_text(parsed, "called"),
-        outcome=_text(parsed, "outcome"),
-        answer=_text(parsed, "answer"),
+        _integer(parsed, "type"),
+        _integer(request, "id"),
+        _integer(request, "no"),
+        _flag(request, "noset"),
+        _integer(parsed if "entry" in parsed else request, "entry"),
+        **present,
     )
+
+
+def _flag(fields: dict[str, Any], name: str) -> bool:
+    return fields.get(name) is True
 
 
 def _integer(fields: dict[str, Any], name: str) -> int:
@@ -177,6 +178,12 @@ def _text(fields: dict[str, Any], name: str) -> str:
     if isinstance(value, str):
         return value
     raise ProtocolError(f"{name} must be a string")
+
+
+# How each optional field of `Received` is read, by the type of its zero value.
+_READERS: dict[str, Any] = {
+    name: {bool: _flag, int: _integer, str: _text}[type(zero)] for name, zero in Received._field_defaults.items()
+}
 
 
 def parse_error_text(error: str) -> tuple[str, str]:

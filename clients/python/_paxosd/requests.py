@@ -5,7 +5,7 @@ import os
 import re
 from typing import Any, NamedTuple
 
-from .messages import MAX_SAFE_INTEGER, MAX_VALUE_COST, Received, encode_line, value_cost
+from .messages import MAX_SAFE_INTEGER, MAX_VALUE_COST, Received, encode_line, is_loggable
 
 
 def _line_limit() -> int:
@@ -42,7 +42,7 @@ class PendingActions:
         for name, text in texts.items():
             if not isinstance(text, str):
                 raise TypeError(f"{name} must be a str, not {type(text).__name__}")
-        if 12 * len(texts["value"]) > MAX_VALUE_COST and value_cost(texts["value"]) > MAX_VALUE_COST:
+        if not is_loggable(texts["value"]):
             raise ActionLimitError(f"the value of an alarm or call can have a size of at most {MAX_VALUE_COST}")
         action = {**texts, time: _whole(at_ms, time)}
         size = len(encode_line(action))
