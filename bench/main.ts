@@ -80,8 +80,16 @@ const program = new Command('bench')
   .option('--rounds <number>', 'rounds per measurement, overriding --quick and --full', roundsOf)
   .option('--gb <sizes>', 'sizes for large-directory, separated by commas', sizesOf)
   .option('--mb <sizes>', 'sizes for programs, large-state and audits, separated by commas', sizesOf)
-  .option('--program <names>', 'lived-in programs to measure, separated by commas', namesOf('programs', FULL.programs.names))
-  .option('--interface <names>', `groups of interfaces to measure, separated by commas: ${GROUP_NAMES.join(', ')}`, namesOf('groups', GROUP_NAMES))
+  .option(
+    '--program <names>',
+    'lived-in programs to measure, separated by commas',
+    namesOf('programs', FULL.programs.names),
+  )
+  .option(
+    '--interface <names>',
+    `groups of interfaces to measure, separated by commas: ${GROUP_NAMES.join(', ')}`,
+    namesOf('groups', GROUP_NAMES),
+  )
   .option('--against <dir>', 'another built checkout to compare with', scriptOf)
   .option(
     '--peer <names>',
@@ -125,7 +133,14 @@ const selection = flags.publish ? selectionFor(readFileSync(PERFORMANCE_PAGE, 'u
 
 try {
   const path = await runBench({
-    scale: { ...scale, directory, programs, state_mb, interfaces: flags.interface ?? scale.interfaces, ...rounds },
+    scale: {
+      ...scale,
+      directory,
+      programs,
+      state_mb,
+      interfaces: flags.interface ?? scale.interfaces,
+      ...rounds,
+    },
     ...selection,
     against: flags.against,
     profile: flags.profile === true,

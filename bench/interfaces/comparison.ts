@@ -55,7 +55,8 @@ export async function compare(comparison: Comparison, timing: Timing): Promise<s
 }
 
 function rateOf(contender: Contender, rounds: readonly Round[]): number {
-  const average = (field: keyof Sample): number => mean(rounds, (round) => round.get(contender)?.[field] ?? 0);
+  const average = (field: keyof Sample): number =>
+    mean(rounds, (round) => round.get(contender)?.[field] ?? 0);
   return average('responses') / average('seconds');
 }
 

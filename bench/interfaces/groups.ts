@@ -1,8 +1,13 @@
+import { actions } from './actions.js';
+import { commands } from './commands.js';
+import { clients, sdks } from './libraries.js';
 import { http, tcp } from './protocols.js';
 import type { Group } from './stage.js';
 
 /** The groups of `--only interfaces`, by the names that `--interface` accepts. */
-export const GROUPS = { http, tcp } satisfies Readonly<Record<string, Group>>;
+export const GROUPS = { http, tcp, clients, sdks, actions, commands } satisfies Readonly<
+  Record<string, Group>
+>;
 
 export type GroupName = keyof typeof GROUPS;
 

@@ -7,6 +7,7 @@ import { preparePeer } from '../peer/peers.js';
 import { TurnGenerator, type Load, type Protocol } from '../peer/turns.js';
 import { BenchError, pause } from '../wait.js';
 import type { Comparison, Contender } from './comparison.js';
+import { buildLanguages } from './languages.js';
 
 /** A group of comparisons that `--interface` can select. It may start processes, which end with its iteration. */
 export type Group = (stage: Stage) => Iterable<Comparison> | AsyncIterable<Comparison>;
@@ -54,11 +55,17 @@ export async function runningOf(cluster: BenchCluster): Promise<Running> {
     leader: pick(leader),
     follower: pick(followers[0] ?? leader),
   });
-  return { tcp: by(({ name }) => name), http: by(({ http }) => http), credentials: cluster.key?.operator_path };
+  return {
+    tcp: by(({ name }) => name),
+    http: by(({ http }) => http),
+    credentials: cluster.key?.operator_path,
+  };
 }
 
 /** The systems that all groups share: paxosd without and with a key, etcd, and the load generator in Go. */
 export class Stage implements AsyncDisposable {
+  #languages: ReturnType<typeof buildLanguages> | undefined;
+
   private constructor(
     readonly context: Context,
     readonly directory: string,
@@ -84,6 +91,12 @@ export class Stage implements AsyncDisposable {
     return new Stage(context, directory, generator, plain, keyed, etcd, started.move());
   }
 
+  /** Builds the programs on first use. */
+  languages(): ReturnType<typeof buildLanguages> {
+    this.#languages ??= buildLanguages(this.directory);
+    return this.#languages;
+  }
+
   /** A turn of the load generator in Go. */
   load(target: Target, shape: Shape): Contender {
     return loading(this.generator, target, shape);
@@ -95,7 +108,11 @@ export class Stage implements AsyncDisposable {
 }
 
 async function addressesOf(etcd: System, generator: TurnGenerator): Promise<Addresses> {
-  const { leader } = await generator.turn(etcd, { clients: 1, in_flight: 1, value_bytes: 1, reads: false }, 0);
+  const { leader } = await generator.turn(
+    etcd,
+    { clients: 1, in_flight: 1, value_bytes: 1, reads: false },
+    0,
+  );
   return { leader, follower: etcd.addresses.find((address) => address !== leader) ?? leader };
 }
 

@@ -26,12 +26,7 @@ export interface Load {
 }
 
 /** Besides a system's main protocol, the generator has paxosd's Go library and the HTTP interfaces. */
-export type Protocol =
-  | System['protocol']
-  | 'paxosd-library'
-  | 'paxosd-http'
-  | 'paxosd-http-idempotent'
-  | 'etcd-http';
+export type Protocol = System['protocol'] | 'paxosd-library' | 'paxosd-http' | 'etcd-http';
 
 /** A line of the generator's output. */
 export interface Output {
@@ -83,8 +78,8 @@ export class TurnGenerator {
   }
 
   /** Starts a generator that is already built. */
-  static run(program: string, versions = '', words: readonly string[] = []): TurnGenerator {
-    const child = spawn(program, words, { stdio: ['pipe', 'pipe', 'inherit'] });
+  static run(program: string, versions = ''): TurnGenerator {
+    const child = spawn(program, { stdio: ['pipe', 'pipe', 'inherit'] });
     return new TurnGenerator(endWithBench(child), versions);
   }
 
