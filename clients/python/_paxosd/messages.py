@@ -54,7 +54,7 @@ def encode_line(message: dict[str, Any]) -> bytes:
 
 
 def _without_zero(fields: dict[str, Any]) -> dict[str, Any]:
-    kept = {}
+    kept: dict[str, Any] = {}
     for name, field in fields.items():
         if isinstance(field, dict):
             kept[name] = _without_zero(field)
