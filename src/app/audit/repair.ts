@@ -21,7 +21,7 @@ import { quorumSize } from '../../core/types/quorum.js';
 import type { Finding } from '../../journal/application-metadata.js';
 import type { SetAsideState } from '../../snapshots/set-aside-states.js';
 import { doubtCondition, doubtOf, entryOfDoubt } from './doubt.js';
-import { differingParts, type Comparison } from './fingerprint-text.js';
+import { compare, differingParts, type Comparison } from './fingerprint-text.js';
 import { basisOf, peerAudits, storeResult, type AuditParts } from './parts.js';
 import {
   isContested,
@@ -71,6 +71,10 @@ export class Repair {
   readonly #stopping = new AbortController();
   /** The state that the current repair has set aside. */
   #set_aside: SetAsideState | undefined;
+  /** Whether the reference from which that state differed was unverified. */
+  #is_disputed = false;
+  /** The run of the application that has reproduced that state. */
+  #reproducing_run: number | undefined;
   /** The challenge of a response that this leader is replaying, and the process that it has replaced. */
   #replay: { readonly end: Entry; readonly replaced_run: number } | undefined;
   #checked: CheckedState;
@@ -236,6 +240,7 @@ export class Repair {
       may_challenge: verdict?.is_verified === false && !this.#has_adopted,
       is_challenged: false,
     };
+    this.#is_disputed = verdict?.is_verified === false;
     this.#setFinding(finding);
     this.#preserve = () => this.#setAside(draft, finding);
   }
@@ -269,11 +274,22 @@ export class Repair {
     log('info', 'state-repaired', "the application's state no longer differs", { entry });
     this.#setFinding(undefined);
     storeResult(this.parts, { finding: undefined });
-    // The state that it has set aside was the right one.
-    if (finding.stage === 'reproduced' && this.#set_aside?.kind === 'follower') {
+    if (finding.stage === 'reproduced' && this.#wasSetAsideRight(finding, reference)) {
       this.#preserve = () => this.#removeSetAside().finally(() => (this.#preserve = undefined));
+      // Until the file is gone, the status reports it as a wrong state.
+      this.#track(this.#preserve());
     }
     return true;
+  }
+
+  /**
+   * Call when an audit has verified `reference` after the node had reproduced its state. A state that clients saw needs
+   * more evidence than a follower's, because a restored program or a later write can also end a difference.
+   */
+  #wasSetAsideRight({ result }: Finding, reference: string): boolean {
+    if (this.#set_aside?.kind !== 'leader') return this.#set_aside?.kind === 'follower';
+    const is_same_process = this.#reproducing_run === this.parts.application.runs;
+    return compare(result, reference) === 'equal' || (this.#is_disputed && is_same_process);
   }
 
   #setFinding(finding: Finding | undefined): void {
@@ -308,7 +324,10 @@ export class Repair {
     if (this.#working !== undefined || this.#stopping.signal.aborted || time.now_ms() < this.#retry_at_ms) {
       return;
     }
-    const working = this.#preserve?.() ?? this.#execute(step);
+    this.#track(this.#preserve?.() ?? this.#execute(step));
+  }
+
+  #track(working: Promise<void> | undefined): void {
     this.#working = working
       ?.catch((error: unknown) => this.#onFailure(error))
       .finally(() => (this.#working = undefined));
@@ -381,6 +400,7 @@ export class Repair {
       'The other state is wrong, the application is nondeterministic, or the programs or the machines differ';
     log('error', 'state-differs', text, { entry, ...(finding.detail !== '' && { detail: finding.detail }) });
     if (outcome === 'unexplained') await this.#markUnexplained();
+    this.#reproducing_run = application.runs;
     // An unverified snapshot may contain the difference, and would reproduce even a random one.
     const may_challenge = finding.may_challenge && application.start_entry <= this.options.verifiedTo();
     await this.#storeFinding({

@@ -7,7 +7,7 @@ const RESULTS: Readonly<Record<MemberResult['result'], string>> = {
   equal: 'equal',
   different: 'differs',
   damaged: 'damaged',
-  unconfirmed: 'not confirmed by the others',
+  unconfirmed: 'undecided',
   uncompared: 'not compared',
 };
 
@@ -22,6 +22,7 @@ export function auditHeadline({ result, entry, members }: DemandedAudit): string
   if (result === 'equal') return `The states of all ${members.length} nodes are equal${at}.`;
   if (result !== 'different') return 'The states could not all be compared.';
   const wrong = members.filter((member) => member.result === 'different' || member.result === 'damaged');
+  if (wrong.length === 0) return `The states differ${at}, and it is not yet decided which is wrong.`;
   const verb = wrong.some((member) => member.result === 'different') ? 'differs' : 'is damaged';
   return `The state of ${nodesText(wrong.map(({ id }) => id))} ${verb}${at}.`;
 }

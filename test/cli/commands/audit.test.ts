@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { auditWithRetries } from '../../../src/cli/commands/audit.js';
 import { DEFAULT_NODE, type MembersResponse } from '../../../src/cli/commands/members-request.js';
+import { auditText } from '../../../src/cli/terminal/audit-text.js';
 
 function response(result: string, reason?: string): MembersResponse {
   const members = [{ id: 1, address: '', result: reason === undefined ? result : 'uncompared', reason }];
@@ -28,6 +29,12 @@ describe('paxosd audit', () => {
     expect(await resultOf([response('different', 'unable'), equal])).to.equal('different');
     expect(await resultOf([response('uncompared', 'bytes'), equal])).to.equal('uncompared');
     expect(await resultOf([{ ok: false, error: 'refused', is_refused: true }, equal])).to.equal('refused');
+  });
+
+  it('names no node while it is undecided which state is wrong', () => {
+    const members = [1, 2].map((id) => ({ id, address: '', result: 'unconfirmed' }) as const);
+    const text = auditText({ result: 'different', entry: 7, members });
+    expect(text).to.match(/^The states differ at entry 7, and it is not yet decided which is wrong\.\n/);
   });
 
   it('returns the last result at the timeout', async () => {

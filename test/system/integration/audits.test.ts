@@ -179,6 +179,24 @@ describe('integration: audits', function () {
     await expectDatabases(all, { ann: 1, bob: 1 });
   });
 
+  it('does not blame a correct former leader that has differed from an edited one', async () => {
+    const all = await audited();
+    const { leader: former, followers } = await all.roles();
+    const [edited, absent] = followers as [TestNode, TestNode];
+    await absent.kill();
+    expect((await all.command('transfer-leader', edited.name, '--ask', former.name)).code).to.equal(0);
+    edit(edited);
+    const first = await audit(all);
+    await edited.until('a repair', ({ audit }) => audit?.repairs === 1);
+    await absent.start();
+    await expectDatabases(all, { ann: 1, bob: 1 });
+    await former.until('the removal of its correct state', ({ audit }) => audit?.set_aside.length === 0);
+    const [wrong] = (await edited.status())!.audit!.set_aside;
+    expect([wrong?.kind, balancesIn(wrong!.path)]).to.eql(['leader', { ann: 900, bob: 1 }]);
+    expect(first.code).to.equal(1);
+    expect(first.members.map(({ result }) => result)).to.not.include('different');
+  });
+
   it('repairs an edited leader whose followers have executed nothing since their restart', async () => {
     const all = await audited();
     const { leader, followers } = await all.roles();

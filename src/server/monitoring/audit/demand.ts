@@ -7,13 +7,15 @@ import type { AuditOutcome } from '../../../app/audit/coordinator.js';
 import type { MemberList, MemberStatus } from '../../../cluster/members/member-list.js';
 import type { PeerState } from '../../../cluster/members/peer-state.js';
 import { agentOfId, memberId, type AgentIndex } from '../../../core/types/ids.js';
+import type { Doubt } from '../../../core/types/message.js';
 import type { Omission } from './reasons.js';
 import { auditedMembers } from './summary.js';
 
 /**
  * - `equal`: it has the verified reference.
- * - `different`: it has another state, or is in doubt since an earlier audit or response.
- * - `unconfirmed`: the others were compared with its state, but too few share it.
+ * - `different`: it differs from the verified reference, or is in doubt since an earlier audit or response.
+ * - `unconfirmed`: its state differs from another, and either may be the wrong one. An unverified reference is merely
+ *   the leader's state, which may have been edited.
  */
 export type MemberResult =
   | { readonly result: 'equal' | 'different' | 'damaged' | 'unconfirmed' }
@@ -54,7 +56,7 @@ export async function demandAudit({ audits, list, peers }: DemandParts): Promise
     const has_adopted = report?.doubt?.stage === 'adopted';
     return { id, address, ...result, ...(has_adopted && { has_adopted }) };
   });
-  const differs = members.some(({ result }) => result === 'different' || result === 'damaged');
+  const differs = members.some(({ result }) => ['different', 'damaged', 'unconfirmed'].includes(result));
   const is_equal = members.length > 0 && members.every(({ result }) => result === 'equal');
   const result = differs ? 'different' : is_equal ? 'equal' : 'uncompared';
   return { result, entry: typeof outcome === 'string' ? null : outcome.entry, members };
@@ -68,16 +70,19 @@ function comparedResult(id: number, outcome: AuditOutcome | Omission): MemberRes
   const { is_verified, members } = outcome;
   const result = members.find(({ member }) => member === agentOfId(memberId(id)))?.result;
   if (result === undefined) return undefined;
-  if (result === 'different' || result === 'damaged' || (result === 'equal' && is_verified)) {
-    return { result };
-  }
-  if (result === 'equal' && members.some((other) => other.result === 'different')) {
+  if (result === 'damaged' || (result !== 'incomparable' && is_verified)) return { result };
+  if (result !== 'incomparable' && members.some((other) => other.result === 'different')) {
     return { result: 'unconfirmed' };
   }
   const intact = members.filter((other) => other.result !== 'damaged');
   if (intact.length < 2) return uncompared('alone');
   // Without the leader's fingerprint, followers that disagree leave no reference.
   return uncompared(members.some((other) => other.result === 'equal') ? 'bytes' : 'interrupted');
+}
+
+/** Whether the doubt may yet end with the repair of the other state. */
+function mayPrevail({ stage, may_challenge }: Doubt): boolean {
+  return stage === 'reproduced' || (stage === 'rebuilding' && may_challenge);
 }
 
 function omittedResult(
@@ -88,7 +93,7 @@ function omittedResult(
   if (typeof outcome === 'string' && CLUSTER_REASONS.includes(outcome)) return uncompared(outcome);
   if (presence !== 'here') return uncompared('unreachable');
   if (report === undefined) return uncompared('unsupported');
-  if (report.doubt !== undefined) return { result: 'different' };
+  if (report.doubt !== undefined) return { result: mayPrevail(report.doubt) ? 'unconfirmed' : 'different' };
   if (rollout !== undefined) return uncompared('standby');
   if (typeof outcome !== 'string') return uncompared('unable');
   if (outcome === 'interrupted' || (is_self && outcome === 'alone')) return uncompared(outcome);

@@ -54,7 +54,7 @@ interface Divergence {
 export function divergences({ list, reports, has_key }: Inputs): Problem[] {
   const all = list.members.flatMap(({ id, address }): Divergence[] => {
     const report = reports.get(id);
-    const divergence = report && divergenceOf(report);
+    const divergence = report && divergenceOf(report, reports);
     if (report === undefined || divergence === undefined) return [];
     const { suggestion } = report;
     if (suggestion?.command.startsWith('rewrite ') !== true) return [divergence];
@@ -80,17 +80,39 @@ export function divergences({ list, reports, has_key }: Inputs): Problem[] {
   });
 }
 
-function divergenceOf({ member: id, audit, differs_at }: SelfReport): Divergence | undefined {
-  if (audit?.doubt) return { id, finding: findingOf(audit.doubt), advice: ADVICE[audit.doubt.stage] };
+function divergenceOf(
+  { member: id, audit, differs_at }: SelfReport,
+  reports: Inputs['reports'],
+): Divergence | undefined {
+  if (audit?.doubt) {
+    const finding = isUndecided(audit.doubt, reports) ? disputeOf(audit.doubt) : findingOf(audit.doubt);
+    return { id, finding, advice: ADVICE[audit.doubt.stage] };
+  }
   if (differs_at === null) return undefined;
   const finding = findingOf({ entry: differs_at, is_response: true, detail: '' });
   return { id, finding, advice: UNAUDITED_ADVICE };
 }
 
+/** A state that follows from the log may be the right one, unless two other nodes have been equal since. */
+function isUndecided({ stage, entry, is_response }: StateDoubt, reports: Inputs['reports']): boolean {
+  if (stage !== 'reproduced' || is_response) return false;
+  const equal = [...reports.values()].filter(
+    ({ audit }) => audit?.doubt === null && (audit.equal?.entry ?? -1) >= entry,
+  );
+  return equal.length < 2;
+}
+
+function detailText(detail: string): string {
+  return detail === '' ? '' : ` (${printable(detail, Infinity)})`;
+}
+
+function disputeOf({ entry, detail }: StateDoubt): string {
+  return `disagrees with another node at entry ${entry}${detailText(detail)}, and it is not yet decided which is wrong`;
+}
+
 function findingOf({ entry, is_response, detail }: Omit<StateDoubt, 'stage'>): string {
-  const where = detail === '' ? '' : ` (${printable(detail, Infinity)})`;
   const what = is_response ? 'its response differs from the one that clients received' : 'its state differs';
-  return `diverged at entry ${entry}: ${what}${where}`;
+  return `diverged at entry ${entry}: ${what}${detailText(detail)}`;
 }
 
 export function setAsideStates({ list, reports }: Inputs): Problem[] {
@@ -99,7 +121,14 @@ export function setAsideStates({ list, reports }: Inputs): Problem[] {
     const { set_aside = [], doubt = null } = reports.get(id)?.audit ?? {};
     return set_aside.flatMap((state): Problem[] => {
       if (state.kind === 'follower') return [];
-      if (state.kind === 'leader') return [servedState(id, state, has_doubt)];
+      if (state.kind === 'leader') {
+        // The repair in progress removes the file if this state proves to be the right one.
+        const is_pending =
+          (doubt?.stage === 'rebuilding' || doubt?.stage === 'reproduced') && state.to >= doubt.entry;
+        return [
+          { ...servedState(id, state, has_doubt), ...(is_pending && { explained_by: 'app-diverged' }) },
+        ];
+      }
       return [{ ...unexplainedState(id, state), ...(doubt !== null && { explained_by: 'app-diverged' }) }];
     });
   });

@@ -44,10 +44,23 @@ describe('monitoring: an audit on demand', () => {
     expect(await resultsOf(two, { audit: undefined })).to.equal('uncompared: equal equal unsupported');
   });
 
-  it('does not call a leader equal that only matches itself', async () => {
+  it('blames no member unless the reference is verified', async () => {
     expect(await resultsOf(outcomeOf(false, 'equal', 'different', 'different'))).to.equal(
-      'different: unconfirmed different different',
+      'different: unconfirmed unconfirmed unconfirmed',
     );
+    expect(await resultsOf(outcomeOf(true, 'different', 'equal', 'equal'))).to.equal(
+      'different: different equal equal',
+    );
+  });
+
+  it('does not blame a member whose doubt may end in its favour', async () => {
+    for (const doubt of [{ stage: 'rebuilding', may_challenge: true }, { stage: 'reproduced' }]) {
+      const audit = { ...ABLE, doubt: doubt as Doubt };
+      expect(await resultsOf('alone', { audit })).to.equal('different: alone alone unconfirmed');
+    }
+  });
+
+  it('does not call a leader equal that only matches itself', async () => {
     expect(await resultsOf(outcomeOf(false, 'equal', 'incomparable', 'incomparable'))).to.equal(
       'uncompared: bytes bytes bytes',
     );

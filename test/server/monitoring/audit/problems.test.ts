@@ -74,6 +74,25 @@ describe('monitoring: the problems of audits', () => {
     expect(problems.find(({ code }) => code === 'state-set-aside')?.advice).to.not.include('delete');
   });
 
+  it('blames nodes that have reproduced their state only if two others are equal', () => {
+    const [disputed] = problemsIn(audited(), inDoubt('reproduced'), inDoubt('reproduced'));
+    expect(disputed?.text).to.include('nodes 2 and 3').and.include('not yet decided which is wrong');
+    const equal = audited({ equal: { entry: 7, age_ms: 0 } });
+    const [outvoted] = problemsIn(equal, equal, inDoubt('reproduced'));
+    expect(outvoted?.text).to.include('node 3 diverged');
+  });
+
+  it('does not show that a node has served a wrong state before its repair has ended', () => {
+    const causesAt = (stage: StateDoubt['stage'], to: number): unknown[] => {
+      const problems = problemsIn(audited(), inDoubt(stage, '', [{ ...file('leader'), to }]));
+      return causesAmong(problems).map(({ code }) => code);
+    };
+    expect(causesAt('rebuilding', 7)).to.eql(['app-diverged']);
+    expect(causesAt('reproduced', 7)).to.eql(['app-diverged']);
+    expect(causesAt('adopted', 7)).to.include('state-set-aside');
+    expect(causesAt('rebuilding', 6)).to.include('state-set-aside');
+  });
+
   it('hides the key of a damaged row from a client that may not read the log', () => {
     for (const detail of ['Tree 2 page 9 cell 0: Rowid 4711 out of order', 'row 4711 missing from index i']) {
       const json = JSON.stringify([inDoubt('rebuilding', detail), problemsIn(inDoubt('rebuilding', detail))]);
