@@ -1,10 +1,11 @@
 /** An application whose state is a SQLite database (docs/reference/sqlite-adapter.md). */
+import { isAsyncFunction } from 'node:util/types';
 import { HandlerFailure, LocalFailure } from '../app-failures.js';
 import { AppError, describe, runApp, type TimedHandler, type TimedOptions } from '../app.js';
 import { isLoggable } from '../messages.js';
 import { PendingActions, type TimedRequest } from '../requests.js';
 import type { SqliteConnection } from './driver.js';
-import { kindOf } from './errors.js';
+import { kindOf, NOT_SYNCHRONOUS } from './errors.js';
 import type { Migration } from './migrations.js';
 import { IN_MEMORY, SqliteStore } from './store.js';
 
@@ -81,6 +82,8 @@ function checkOptions<Db extends SqliteConnection>({
   open,
   migrations,
   handle,
+  read,
+  later,
   path,
 }: SqliteAppOptions<Db>): void {
   if (typeof open !== 'function') {
@@ -91,6 +94,7 @@ function checkOptions<Db extends SqliteConnection>({
   if (!Array.isArray(migrations) || !migrations.every(isMigration)) {
     throw new TypeError('SqliteApp needs `migrations`, an array of SQL scripts or functions');
   }
+  if ([handle, read, later, migrations].flat().some(isAsyncFunction)) throw new TypeError(NOT_SYNCHRONOUS);
   if (path === '' || path === IN_MEMORY) {
     throw new TypeError('the `path` of a SqliteApp must name a file; omit it, or use TestDriver in a test');
   }

@@ -3,7 +3,7 @@
  * so that the adapter checks each statement, and sees each error even if the handler catches it.
  */
 import { firstColumn, isInTransaction, type SqliteConnection, type Statement } from './driver.js';
-import { kindOf, RefusedSql } from './errors.js';
+import { kindOf, NOT_SYNCHRONOUS, RefusedSql } from './errors.js';
 import { SqlFunctions } from './functions.js';
 import { checkSql } from './statements.js';
 
@@ -162,7 +162,7 @@ function attempt<Db>(code: (db: Db) => unknown, db: Db): Outcome {
     if (!(value instanceof Promise)) return { value };
     // Its next statement is refused, and that rejection must not end the process.
     value.catch(() => undefined);
-    throw new TypeError('the handlers and migrations of a SqliteApp must be synchronous; remove `async`');
+    throw new TypeError(NOT_SYNCHRONOUS);
   } catch (error) {
     return { error };
   }

@@ -12,6 +12,9 @@ export class RefusedSql extends Error {
   override readonly name = 'RefusedSql';
 }
 
+export const NOT_SYNCHRONOUS =
+  'the handlers and migrations of a SqliteApp must be synchronous; remove `async`';
+
 /** `node:sqlite` reports these numbers, and `better-sqlite3` the names. */
 const RESULT_CODES: Readonly<Record<number, string>> = {
   1: 'ERROR',

@@ -86,7 +86,15 @@ describe('SqliteApp', () => {
     expect(await driver.request('')).to.equal('1');
   });
 
-  it('refuses an asynchronous handler, and its later statements', async () => {
+  it('refuses an async handler or migration at the start', () => {
+    const options = { open: (path: string) => new DatabaseSync(path), migrations: [], handle: () => '' };
+    const late = (async () => await Promise.resolve('')) as never;
+    for (const wrong of [{ handle: late }, { read: late }, { later: late }, { migrations: [late] }]) {
+      expect(() => new SqliteApp({ ...options, ...wrong })).to.throw(TypeError, 'remove `async`');
+    }
+  });
+
+  it('refuses a handler that returns a promise, and its later statements', async () => {
     let rest: Promise<unknown> = Promise.resolve();
     const app = new SqliteApp({
       open: (path) => new DatabaseSync(path),
