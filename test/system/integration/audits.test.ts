@@ -265,8 +265,10 @@ describe('integration: audits', function () {
     const client = all.client();
     await client.request('random cy');
     expect(await audit(all)).to.include({ code: 1, result: 'different' });
-    const problem = await problemAt(leader, ({ advice }) => advice.includes('conform app'));
-    expect(problem.code).to.equal('app-diverged');
+    const problem = await problemAt(
+      leader,
+      ({ code, advice }) => code === 'app-diverged' && advice.includes('conform app'),
+    );
     expect(problem.text).to.include('(table balances)');
     for (const node of all.nodes.filter((one) => one !== leader)) {
       await node.until('an adoption', ({ audit }) => audit?.doubt?.stage === 'adopted');
