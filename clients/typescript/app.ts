@@ -182,6 +182,8 @@ export type Application = AnyOptions & {
   readonly handle: TimedHandler;
   /** Receives a handler's exception, unless it is an `AppError`. `TestDriver` throws it. */
   readonly onFailure?: (error: unknown) => void;
+  /** Tells the SQLite adapter the origin of the snapshot that it is about to load. */
+  readonly beforeLoad?: (message: Received) => void;
 };
 
 /**
@@ -365,6 +367,7 @@ function take(
   answers: ResponseBatch,
 ): ReturnType<typeof apply> {
   if (message.save !== '') transaction?.requireCommits();
+  if (message.load !== '') application.beforeLoad?.(message);
   if (message.save !== '' || message.load !== '') return saveOrLoad(message, application.state, answers);
   if (transaction === undefined || message.type !== MessageType.LogResponse) {
     return apply(message, application);

@@ -65,6 +65,9 @@ export interface Received {
   /** In a LogResponse without an entry: the path of the snapshot to save or load. */
   readonly save: string;
   readonly load: string;
+  /** With `load`: how the snapshot relates to this version of the application. */
+  readonly origin: string;
+  readonly activation: string;
   /** In a LogResponse without an entry: the token to commit. */
   readonly commit: string;
   readonly error: string;
@@ -157,6 +160,8 @@ export function decodeLogResponse(line: string): Received | undefined {
     watch: false,
     save: '',
     load: '',
+    origin: '',
+    activation: '',
     commit: '',
     error: '',
     leaderaddress: '',
@@ -233,6 +238,8 @@ function flatten(parsed: unknown): Received {
     watch: own(parsed, 'watch') === true,
     save: text(parsed, 'save'),
     load: text(parsed, 'load'),
+    origin: text(parsed, 'origin'),
+    activation: text(parsed, 'activation'),
     commit: text(parsed, 'commit'),
     error: text(parsed, 'error'),
     leaderaddress: text(parsed, 'leaderaddress'),

@@ -76,6 +76,8 @@ class Database:
 
     # The SQLite adapter's periodic check.
     _on_idle: Callable[[], None] | None = None
+    # Tells the SQLite adapter the origin of the snapshot that it is about to load.
+    _before_load: Callable[[Received], None] | None = None
 
     def __init__(self, *, token: Callable[[], str], store: Callable[[str], Any], commit: Callable[[], Any]) -> None:
         self.token = token
@@ -91,6 +93,7 @@ class Transaction:
         self._stored: str | None = None  # None until the node has requested a commit
         self._follows_write = False
         self.on_idle = database._on_idle
+        self.before_load = database._before_load
 
     def serve(self, message: Received, apply: Callable[[], bytes]) -> bytes:
         """Handles a commit, a write or a read, and returns the response."""
@@ -351,6 +354,8 @@ def _save_or_load(message: Received, handlers: Handlers, responses: _Responses) 
     """
     if message.save and handlers.transaction is not None:
         handlers.transaction.require_commits()
+    if message.load and handlers.transaction is not None and handlers.transaction.before_load is not None:
+        handlers.transaction.before_load(message)
     try:
         keep = handlers.save if message.save else handlers.load
         if keep is None:

@@ -116,6 +116,9 @@ class Received(NamedTuple):
     answer: str = ""
     # In a LogResponse without an entry: the token to commit.
     commit: str = ""
+    # With `load`: how the snapshot relates to this version of the application.
+    origin: str = ""
+    activation: str = ""
 
 
 # An entry that no log ever reaches. Any node rejects a query for it immediately, even while other requests

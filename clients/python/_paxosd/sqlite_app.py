@@ -91,6 +91,7 @@ class BoundApp:
         self.later = partial(store.execute, OpenTransaction.write, app._later)
         self.database = Database(token=store.token, store=store.store, commit=store.commit)
         self.database._on_idle = store.check
+        self.database._before_load = store.before_load
 
 
 def _without_later(db: Connection, value: str, request: AppRequest) -> NoReturn:

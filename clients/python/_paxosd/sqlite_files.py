@@ -64,6 +64,16 @@ def set_aside(path: str) -> str:
     return damaged
 
 
+def replace_file(path: str, content: bytes) -> None:
+    """Replaces a small file atomically and durably."""
+    draft = f"{path}.new"
+    with open(draft, "wb") as file:
+        file.write(content)
+    _flush(draft)
+    os.rename(draft, path)
+    _flush(os.path.dirname(os.path.abspath(path)))
+
+
 def _flush(path: str) -> None:
     descriptor = os.open(path, os.O_RDONLY)
     try:

@@ -9,11 +9,22 @@ from typing import Any
 from .app import EMPTY_DATABASE
 from .app_failures import STATE_DAMAGED_EXIT_CODE, HandlerFailure, LocalFailure
 from .errors import AppError
+from .messages import Received
 from .requests import AppRequest
+from .sqlite_activation import SnapshotOrigin, record_migrations, require_same_migrations
 from .sqlite_connection import Configure, Guard, Outcome
 from .sqlite_errors import kind_of
 from .sqlite_files import create_draft, inode_of, install_draft, remove_database, set_aside
-from .sqlite_migrations import Migration, has_table, is_empty, migrate, require_migrated
+from .sqlite_migrations import (
+    Migration,
+    has_table,
+    is_adopted,
+    is_empty,
+    migrate,
+    plan_migrations,
+    require_migrated,
+    require_same_schema,
+)
 from .sqlite_transaction import ForeignWrite, Handler, OpenTransaction
 
 # A token that names no checkpoint, so that the node loads a snapshot.
@@ -36,6 +47,7 @@ class SqliteStore:
         self._transaction: OpenTransaction | None = None
         self._token: str | None = None
         self._inode: int | None = None
+        self._origin = SnapshotOrigin()
 
     def token(self) -> str:
         """Only the first call reads the database, because `OpenTransaction` itself detects a rollback."""
@@ -128,6 +140,9 @@ class SqliteStore:
             raise
         return partial(_write_snapshot, view, path)
 
+    def before_load(self, message: Received) -> None:
+        self._origin = SnapshotOrigin(message.origin, message.activation)
+
     def load(self, snapshot: str) -> None:
         self._replace(snapshot, _UNKNOWN_TOKEN)
 
@@ -137,13 +152,22 @@ class SqliteStore:
         try:
             with closing(Guard(draft, self._configure)) as guard:
                 guard.value("pragma journal_mode = delete")
-                migrate(guard, self._migrations, token)
+                self._migrate_draft(guard, token)
             self.close()
             install_draft(draft, self._path)
         finally:
             remove_database(draft)
         self._token = token
         self._use()
+
+    def _migrate_draft(self, draft: Guard, token: str) -> None:
+        plan = plan_migrations(draft, self._migrations)
+        require_same_migrations(self._path, self._origin, plan)
+        if self._migrations and is_adopted(draft):
+            with closing(Guard(":memory:", self._configure)) as scratch:
+                require_same_schema(draft, scratch, self._migrations[0])
+        migrate(draft, self._migrations, token)
+        record_migrations(self._path, self._origin.activation, plan.planned)
 
     def close(self) -> None:
         if self._guard is not None:

@@ -4,6 +4,7 @@ import { HandlerFailure, LocalFailure } from '../app-failures.js';
 import { AppError, describe, runApp, type TimedHandler, type TimedOptions } from '../app.js';
 import { isLoggable } from '../messages.js';
 import { PendingActions, type TimedRequest } from '../requests.js';
+import type { SnapshotOrigin } from './activation.js';
 import type { SqliteConnection } from './driver.js';
 import { kindOf, NOT_SYNCHRONOUS } from './errors.js';
 import type { Migration } from './migrations.js';
@@ -106,6 +107,7 @@ function bind<Db extends SqliteConnection>(app: SqliteAppOptions<Db>): BoundApp 
   const options = {
     state: store,
     database: store,
+    beforeLoad: (origin: SnapshotOrigin) => store.beforeLoad(origin),
     // SQL's clock needs the time, which the node sends only to an application with this handler.
     later: atomic(store, 'write', later),
     ...(read && { read: atomic(store, 'read', responding(read)) }),

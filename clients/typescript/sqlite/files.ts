@@ -54,6 +54,14 @@ export function setAside(path: string): string {
   return damaged;
 }
 
+/** Replaces a small file atomically and durably. */
+export function replaceFile(path: string, text: string): void {
+  const draft = `${path}.new`;
+  fs.writeFileSync(draft, text, { flush: true });
+  fs.renameSync(draft, path);
+  flush(dirname(path));
+}
+
 function flush(path: string): void {
   const fd = fs.openSync(path, 'r');
   try {

@@ -2,11 +2,20 @@
 import { LocalFailure, STATE_DAMAGED_EXIT_CODE } from '../app-failures.js';
 import type { AppState, BackgroundSave } from '../app.js';
 import { EMPTY_DATABASE, type AppDatabase } from '../database.js';
+import { recordMigrations, requireSameMigrations, type SnapshotOrigin } from './activation.js';
 import { GuardedConnection, type Outcome } from './connection.js';
 import { copyPages, type SqliteConnection } from './driver.js';
 import { kindOf } from './errors.js';
 import { createDraft, defaultPath, inodeOf, installDraft, removeDatabase, setAside } from './files.js';
-import { hasTable, migrate, requireMigrated, type Migration } from './migrations.js';
+import {
+  hasTable,
+  isAdopted,
+  migrate,
+  planMigrations,
+  requireMigrated,
+  requireSameSchema,
+  type Migration,
+} from './migrations.js';
 import { ForeignWrite, OpenTransaction, type Invocation } from './transaction.js';
 
 /** The path of a test's database. */
@@ -28,6 +37,7 @@ export class SqliteStore<Db extends SqliteConnection> implements AppDatabase, Ap
   #transaction: OpenTransaction<Db> | undefined;
   #token: string | undefined;
   #inode: bigint | undefined;
+  #origin: SnapshotOrigin = { origin: '', activation: '' };
 
   constructor(options: StoreOptions<Db>) {
     this.#options = options;
@@ -125,6 +135,10 @@ export class SqliteStore<Db extends SqliteConnection> implements AppDatabase, Ap
     }
   }
 
+  beforeLoad(origin: SnapshotOrigin): void {
+    this.#origin = origin;
+  }
+
   load(snapshot: string): void {
     this.#replace(snapshot, UNKNOWN_TOKEN);
   }
@@ -136,7 +150,7 @@ export class SqliteStore<Db extends SqliteConnection> implements AppDatabase, Ap
       const connection = new GuardedConnection(this.#options.open, draft);
       try {
         connection.value('pragma journal_mode = delete');
-        migrate(connection, this.#options.migrations, token);
+        this.#migrateDraft(connection, token);
       } finally {
         connection.close();
       }
@@ -147,6 +161,24 @@ export class SqliteStore<Db extends SqliteConnection> implements AppDatabase, Ap
     }
     this.#token = token;
     this.#use();
+  }
+
+  #migrateDraft(draft: GuardedConnection<Db>, token: string): void {
+    const { migrations } = this.#options;
+    const plan = planMigrations(draft, migrations);
+    requireSameMigrations(this.#path, this.#origin, plan);
+    if (migrations[0] !== undefined && isAdopted(draft)) this.#checkAdoption(draft, migrations[0]);
+    migrate(draft, migrations, token);
+    recordMigrations(this.#path, this.#origin.activation, plan.planned);
+  }
+
+  #checkAdoption(draft: GuardedConnection<Db>, first: Migration<Db>): void {
+    const scratch = new GuardedConnection(this.#options.open, IN_MEMORY);
+    try {
+      requireSameSchema(draft, scratch, first);
+    } finally {
+      scratch.close();
+    }
   }
 
   close(): void {

@@ -26,6 +26,7 @@ import type { AppRead } from '../../core/types/effect.js';
 import { entry, type Entry } from '../../core/types/ids.js';
 import type { InvalidResponse } from '../../core/types/invalid-response.js';
 import type { SaveResult } from '../../snapshots/save-result.js';
+import { snapshotOrigin } from '../../core/types/app-version.js';
 import type { LoadFile } from '../../snapshots/load-file.js';
 import type { AppProblem } from '../stream/app-problem.js';
 import type { AppSource } from '../stream/app-stream.js';
@@ -292,9 +293,11 @@ export class ChildApplication extends Application {
       state = await choose();
     }
     this.#has_loaded = state !== undefined;
+    if (state === undefined) return undefined;
     // The application will not repeat the responses to the entries in the snapshot.
-    if (state !== undefined) driver.dispatch({ type: 'recalled', answers: state.answers });
-    return state;
+    driver.dispatch({ type: 'recalled', answers: state.answers });
+    if (!this.consumer.has_versions) return state;
+    return { ...state, origin: snapshotOrigin(this.logged.active_version, this.version, state.entry) };
   }
 
   /** Chooses the state for an application that has presented the token in its database. */

@@ -49,7 +49,7 @@ export class AppFiles {
   load(from: LoadFile): LogResponse {
     this.#loading = from;
     this.onBusy(true);
-    return message(from.entry, { load: from.file });
+    return message(from.entry, { load: from.file, ...from.origin });
   }
 
   /**
@@ -128,6 +128,9 @@ export class AppFiles {
   }
 }
 
-function message(entry: Entry, what: Pick<LogResponse, 'save' | 'load'>): LogResponse {
+function message(
+  entry: Entry,
+  what: Pick<LogResponse, 'save' | 'load' | 'origin' | 'activation'>,
+): LogResponse {
   return { type: MessageType.LogResponse, request: NO_REQUEST, entry, value: '', ...what };
 }

@@ -50,6 +50,32 @@ export function isObsolete(active_version: ActiveVersion | undefined, state: num
   return active_version?.from !== undefined && active_version.from < state && state <= active_version.at;
 }
 
+/** Tells an application whether it may change the state while it loads a snapshot, as a migration does. */
+export interface SnapshotOrigin {
+  /**
+   * - `own`: the same version has saved it. Other nodes pass this entry without a load, so the state must not change.
+   * - `cutover`: the active version starts from it, so every load must change it in the same way.
+   * - `trial`: the version is not active yet. It may become so without another load.
+   */
+  readonly origin: 'own' | 'cutover' | 'trial';
+  /** Identifies the version together with the snapshot of its cutover, which for a trial is this one. */
+  readonly activation: string;
+}
+
+/** Relates the snapshot of entry `state` to the version `own`, which is about to load it. */
+export function snapshotOrigin(
+  active_version: ActiveVersion | undefined,
+  own: string | undefined,
+  state: Entry,
+): SnapshotOrigin {
+  const version = own ?? active_version?.version;
+  // Without a name there is no cutover, so all programs count as one version.
+  if (version === undefined) return { origin: 'own', activation: '@0' };
+  if (version !== active_version?.version) return { origin: 'trial', activation: `${version}@${state}` };
+  if (state <= active_version.at) return { origin: 'cutover', activation: `${version}@${state}` };
+  return { origin: 'own', activation: `${version}@${active_version.from ?? 0}` };
+}
+
 /** Explains that no available snapshot satisfies `mayBegin`. */
 export function missingSnapshotText({ version, from = entryOf(0), at }: ActiveVersion): string {
   return (

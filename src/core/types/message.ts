@@ -607,6 +607,9 @@ export const MESSAGES = {
     /** Extension: the chunk is not in `value`, but in this many raw bytes after the line. */
     raw_bytes: optional(counter()),
     commit: COMMIT,
+    /** Extension: with `load`, see `SnapshotOrigin`. */
+    origin: optional(TEXT),
+    activation: optional(TEXT),
   },
   /**
    * App, log reader or agent → node: stream the log. Extensions: from `entry`; with `request.noset`, the raw

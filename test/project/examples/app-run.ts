@@ -166,8 +166,8 @@ export class AppRun {
     return this.#exchange({ entry: this.next, save: path });
   }
 
-  load(path: string): Promise<string> {
-    return this.#exchange({ entry: this.next, load: path });
+  load(path: string, about?: { readonly origin: string; readonly activation: string }): Promise<string> {
+    return this.#exchange({ entry: this.next, load: path, ...about });
   }
 
   /** Waits until the application exits by itself. */

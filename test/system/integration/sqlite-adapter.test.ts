@@ -1,5 +1,5 @@
 /** What a node does for the SQLite adapter. `test/project/clients/sqlite` tests the adapters themselves. */
-import { existsSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { expect } from 'chai';
@@ -11,8 +11,13 @@ import { TEST_TIMEOUT_MS, useClusters } from '../../support/cluster-hooks.js';
 import type { TestNode } from '../../support/cluster.js';
 import { eventually } from '../../support/process.js';
 
-const APP = joinWords([...NODE_PROBE.command, JSON.stringify(['create table t (id integer primary key)'])]);
+const SCHEMA = 'create table t (id integer primary key)';
+const APP = appWith();
 const IDS = JSON.stringify({ sql: ['select id from t order by id'] });
+
+function appWith(...appended: readonly string[]): string {
+  return joinWords([...NODE_PROBE.command, JSON.stringify([SCHEMA, ...appended])]);
+}
 
 function insert(id: number, rest: Step = {}): string {
   return JSON.stringify({ sql: [`insert into t values (${id})`], ...rest });
@@ -55,5 +60,41 @@ describe('a node with the SQLite adapter', function () {
     await client.request(insert(2));
     expect((await client.read(IDS)).value).to.equal('[[1],[2]]');
     expect(existsSync(`${path}.damaged`)).to.equal(true);
+  });
+
+  it('refuses a migration under the active version, and applies it once under a new one', async () => {
+    const all = await cluster({ nodes: 1, default_times: true, starting: [] });
+    const node = all.nodes[0]!;
+    const client = all.client();
+    const migrations = ['update t set id = id * 10', 'update t set id = id + 1'];
+    const start = (version: string, count: number): Promise<void> =>
+      node.start('--app', appWith(...migrations.slice(0, count)), '--app-version', version);
+    const stop = (): Promise<unknown> => node.process.end('SIGTERM');
+
+    async function expectRefusal(version: string, count: number): Promise<void> {
+      // Without its database, the application must load a snapshot.
+      rmSync(join(node.directory, 'app-files/app.db'));
+      await start(version, count);
+      await eventually('the refusal', async () => {
+        const { body } = await node.get('/readyz');
+        return JSON.stringify(body).includes('changed its migrations but not its version') || undefined;
+      });
+      await stop();
+    }
+
+    await start('1', 0);
+    await client.request(insert(1));
+    await stop();
+    await expectRefusal('1', 1);
+    await start('2', 1);
+    expect((await client.read(IDS)).value).to.equal('[[10]]');
+    // A crash leaves no snapshot of version 2, so the next start loads that of the cutover.
+    await node.kill();
+    await expectRefusal('2', 2);
+    await start('2', 1);
+    await client.request(insert(20));
+    await stop();
+    await start('3', 2);
+    expect((await client.read(IDS)).value).to.equal('[[11],[21]]');
   });
 });

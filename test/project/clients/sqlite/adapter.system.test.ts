@@ -255,6 +255,108 @@ function testMigrations({ start, path }: Site): void {
   });
 }
 
+function testVersions({ start, path }: Site): void {
+  const SECOND = 'update t set id = id * 10';
+  const THIRD = 'update t set id = id + 100';
+  const REFUSAL = /changed its migrations but not its version.*a new --app-version/;
+
+  /** Saves the snapshot `v1`, which has only the first migration. */
+  async function saveFirstVersion(): Promise<void> {
+    const run = await start();
+    await run.handle(insert(2));
+    await run.save(path('v1'));
+    await run.end();
+  }
+
+  /** Returns the reason for a refusal, or else the rows. */
+  async function load(
+    migrations: string[],
+    origin: string,
+    activation: string,
+    name?: string,
+  ): Promise<string> {
+    const run = await start(migrations, name);
+    const result = (await run.load(path('v1'), { origin, activation })) || (await run.read(IDS));
+    await run.end();
+    return result;
+  }
+
+  it('does not migrate a snapshot of its own version, and retains its database', async () => {
+    await saveFirstVersion();
+    expect(await load([SCHEMA, SECOND], 'own', 'v1@0')).to.match(REFUSAL);
+    expect(await load([SCHEMA, SECOND], 'own', 'v1@0', 'new-node')).to.match(REFUSAL);
+    const resumed = await start();
+    expect(await resumed.read(IDS)).to.equal('[[1],[2]]');
+    await resumed.end();
+    expect(await load([SCHEMA], 'own', 'v1@0')).to.equal('[[1],[2]]');
+    expect(await load([SCHEMA, SECOND], 'cutover', 'v2@5')).to.equal('[[10],[20]]');
+  });
+
+  it('applies the same migrations whenever it loads the snapshot of the cutover', async () => {
+    await saveFirstVersion();
+    // A standby may still be corrected, and becomes active without another load.
+    expect(await load([SCHEMA, THIRD], 'trial', 'v2@5')).to.equal('[[101],[102]]');
+    expect(await load([SCHEMA, SECOND], 'trial', 'v2@5')).to.equal('[[10],[20]]');
+    for (const changed of [[SCHEMA, SECOND, THIRD], [SCHEMA, THIRD], [SCHEMA]]) {
+      expect(await load(changed, 'cutover', 'v2@5'), changed.join()).to.match(REFUSAL);
+    }
+    fs.rmSync(path('one/app.db'));
+    expect(await load([SCHEMA, SECOND, THIRD], 'cutover', 'v2@5'), 'without a database').to.match(REFUSAL);
+    expect(await load([SCHEMA, SECOND], 'cutover', 'v2@5')).to.equal('[[10],[20]]');
+    expect(await load([SCHEMA, SECOND, THIRD], 'cutover', 'v3@5')).to.equal('[[110],[120]]');
+  });
+
+  it('does not evade a refusal if the node falls back to the snapshot of the cutover', async () => {
+    await saveFirstVersion();
+    expect(await load([SCHEMA, SECOND], 'own', 'v1@3', 'new-node')).to.match(REFUSAL);
+    expect(await load([SCHEMA, SECOND], 'cutover', 'v1@3', 'new-node')).to.match(REFUSAL);
+  });
+}
+
+function testAdoption({ start, path }: Site): void {
+  const TABLE = "create table t (id integer primary key, name text default 'a')";
+  const INDEX = 'create index names on t (name)';
+
+  async function adopt(existing: string, first: string, origin = 'cutover'): Promise<string> {
+    fs.rmSync(path('saved'), { force: true });
+    using old = new DatabaseSync(path('saved'));
+    old.exec(`${existing}; create table paxosd_token (token text)`);
+    const run = await start([first]);
+    const refusal = await run.load(path('saved'), { origin, activation: 'v2@5' });
+    await run.end();
+    return refusal;
+  }
+
+  it('refuses to adopt a database with another schema, and names the difference', async () => {
+    const cases = [
+      [TABLE, `${TABLE}; ${INDEX}`, /lacks the index names/],
+      [`${TABLE}; ${INDEX}`, TABLE, /not create the index names.*CREATE INDEX names on t \(name\)/],
+      ['create table t (id integer primary key)', TABLE, /table t is .*primary key\).* but .*name text/],
+      [TABLE.replace("'a'", "'A'"), TABLE, /table t is .*'A'.* but .*'a'/],
+    ] as const;
+    for (const [existing, first, difference] of cases) {
+      expect(await adopt(existing, first))
+        .to.match(difference)
+        .and.include('Make migration 1 create the existing schema');
+    }
+  });
+
+  it('refuses an adoption without a new version', async () => {
+    expect(await adopt(TABLE, TABLE, 'own')).to.include('a new --app-version');
+  });
+
+  it("adopts a schema that differs only in its spelling, its history and SQLite's own tables", async () => {
+    const rest =
+      'create table u (id integer primary key autoincrement); create virtual table f using fts5 (n)';
+    const existing = `CREATE TABLE IF NOT EXISTS old(
+        [id] INTEGER PRIMARY KEY -- isn't reused
+      );
+      alter table old add column "name" /* new */ TEXT default 'a';
+      alter table old rename to t; ${rest}; ${INDEX}; analyze`;
+    expect(await adopt(existing, `${TABLE}; ${INDEX}; ${rest}`)).to.equal('');
+  });
+}
+
 function testDamage({ start, path }: Site): void {
   it('has the node rebuild a database that another process has changed', async () => {
     const uses = [
@@ -313,6 +415,8 @@ for (const probe of PROBES) {
     testMistakes(site);
     testSql(site);
     testMigrations(site);
+    testVersions(site);
+    testAdoption(site);
     testDamage(site);
 
     it('names the remedy if the node gives it no directory', async () => {
