@@ -21,6 +21,8 @@ await runApp(handle, {
   read: () => String(completed),
   state: {
     save: (path) => writeFileSync(path, String(completed)),
-    load: (path) => void (completed = Number(readFileSync(path, 'utf8'))),
+    load: (path) => {
+      completed = Number(readFileSync(path, 'utf8'));
+    },
   },
 });
