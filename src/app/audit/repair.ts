@@ -71,12 +71,6 @@ export class Repair {
   readonly #stopping = new AbortController();
   /** The state that the current repair has set aside. */
   #set_aside: SetAsideState | undefined;
-  /** Whether the reference from which that state differed was unverified. */
-  #is_disputed = false;
-  /** The run of the application that has reproduced that state, and the version that was active. */
-  #reproduced_by: { readonly run: number; readonly version: string | undefined } | undefined;
-  /** Whether a rewrite has ended that dispute, so that the next audit decides whether the state was right. */
-  #awaits_audit = false;
   /** The challenge of a response that this leader is replaying, and the process that it has replaced. */
   #replay: { readonly end: Entry; readonly replaced_run: number } | undefined;
   #checked: CheckedState;
@@ -99,10 +93,6 @@ export class Repair {
   /** The finding concerns the active version, so a standby ignores it. */
   get finding(): Finding | undefined {
     return runsActiveVersion(this.parts.state) ? this.#finding : undefined;
-  }
-
-  get #active_version(): string | undefined {
-    return this.parts.state.learner.active_version?.version;
   }
 
   get #concedes(): boolean {
@@ -246,7 +236,6 @@ export class Repair {
       may_challenge: verdict?.is_verified === false && !this.#has_adopted,
       is_challenged: false,
     };
-    this.#is_disputed = verdict?.is_verified === false;
     this.#setFinding(finding);
     this.#preserve = () => this.#setAside(draft, finding);
   }
@@ -271,7 +260,6 @@ export class Repair {
     }
     if (finding === undefined) {
       if (note.conceded_at !== undefined) storeResult(this.parts, { conceded_at: undefined });
-      if (is_equal && this.#awaits_audit) this.#withdrawSetAside();
       return true;
     }
     // An adopted state is equal by construction, until it has executed entries.
@@ -282,30 +270,23 @@ export class Repair {
     this.#setFinding(undefined);
     storeResult(this.parts, { finding: undefined });
     if (finding.stage === 'reproduced' && this.#wasSetAsideRight(finding, reference)) {
-      this.#withdrawSetAside();
+      this.#preserve = () => this.#removeSetAside().finally(() => (this.#preserve = undefined));
+      // Until the file is gone, the status reports it as a wrong state.
+      this.#track(this.#preserve());
     }
     return true;
   }
 
-  /** Starts at once, because the status reports a wrong state until the file is gone. */
-  #withdrawSetAside(): void {
-    this.#awaits_audit = false;
-    this.#preserve = () => this.#removeSetAside().finally(() => (this.#preserve = undefined));
-    this.#track(this.#preserve());
-  }
-
   /**
-   * Call when an audit has verified `reference` after the node had reproduced its state. A state that clients saw needs
-   * more evidence than a follower's, because a restored program or a later write can also end a difference.
+   * Call when an audit has verified `reference` after the node had reproduced its state. A state that clients saw is
+   * deleted only if it is that same state, because a restored program or a later write can also end a difference.
    */
   #wasSetAsideRight({ result }: Finding, reference: string): boolean {
-    if (this.#set_aside?.kind !== 'leader') return this.#set_aside?.kind === 'follower';
-    const is_same_process = this.#reproduced_by?.run === this.parts.application.runs;
-    return compare(result, reference) === 'equal' || (this.#is_disputed && is_same_process);
+    const kind = this.#set_aside?.kind;
+    return kind === 'follower' || (kind === 'leader' && compare(result, reference) === 'equal');
   }
 
   #setFinding(finding: Finding | undefined): void {
-    if (finding !== undefined) this.#awaits_audit = false;
     this.#finding = finding;
     this.#failed_saves = 0;
     this.parts.application.reassess();
@@ -359,10 +340,6 @@ export class Repair {
       case 'transfer':
         return undefined;
       case 'forget':
-        this.#awaits_audit =
-          this.#is_disputed &&
-          this.#finding?.stage === 'reproduced' &&
-          this.#reproduced_by?.version === this.#active_version;
         this.parts.application.rebuild();
         return this.#storeFinding(undefined);
       case 'recheck':
@@ -417,7 +394,6 @@ export class Repair {
       'The other state is wrong, the application is nondeterministic, or the programs or the machines differ';
     log('error', 'state-differs', text, { entry, ...(finding.detail !== '' && { detail: finding.detail }) });
     if (outcome === 'unexplained') await this.#markUnexplained();
-    this.#reproduced_by = { run: application.runs, version: this.#active_version };
     // An unverified snapshot may contain the difference, and would reproduce even a random one.
     const may_challenge = finding.may_challenge && application.start_entry <= this.options.verifiedTo();
     await this.#storeFinding({

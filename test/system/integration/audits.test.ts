@@ -179,43 +179,22 @@ describe('integration: audits', function () {
     await expectDatabases(all, { ann: 1, bob: 1 });
   });
 
-  /** Two nodes remain, so the audit cannot outvote the edited leader, and the correct node rebuilds first. */
-  async function disputed(): Promise<
-    { all: Cluster; first: DemandedAudit } & Record<'former' | 'edited' | 'absent', TestNode>
-  > {
+  it('does not blame a correct former leader that has differed from an edited one', async () => {
     const all = await audited();
     const { leader: former, followers } = await all.roles();
     const [edited, absent] = followers as [TestNode, TestNode];
     await absent.kill();
     expect((await all.command('transfer-leader', edited.name, '--ask', former.name)).code).to.equal(0);
     edit(edited);
-    return { all, first: await audit(all), former, edited, absent };
-  }
-
-  it('does not blame a correct former leader that has differed from an edited one', async () => {
-    const { all, first, former, edited, absent } = await disputed();
+    const first = await audit(all);
     await edited.until('a repair', ({ audit }) => audit?.repairs === 1);
     await absent.start();
     await expectDatabases(all, { ann: 1, bob: 1 });
     await former.until('the removal of its correct state', ({ audit }) => audit?.set_aside.length === 0);
     const [wrong] = (await edited.status())!.audit!.set_aside;
     expect([wrong?.kind, balancesIn(wrong!.path)]).to.eql(['leader', { ann: 900, bob: 1 }]);
-    expect(first.result).to.equal('different');
+    expect(first.code).to.equal(1);
     expect(first.members.map(({ result }) => result)).to.not.include('different');
-  });
-
-  it('does not blame a correct former leader after the responses of an edited one were rewritten', async () => {
-    const { all, former, edited, absent } = await disputed();
-    await all.client().request('add ann');
-    await edited.until('a repair', ({ audit }) => audit?.set_aside.length === 1 && audit.doubt === null);
-    await eventually('equal states', async () => {
-      const { members } = await audit(all);
-      return members.filter(({ result }) => result === 'equal').length === 2 || undefined;
-    });
-    await absent.start();
-    await expectDatabases(all, { ann: 2, bob: 1 });
-    await former.until('the removal of its correct state', ({ audit }) => audit?.set_aside.length === 0);
-    expect((await edited.status())?.audit?.set_aside.map(({ kind }) => kind)).to.eql(['leader']);
   });
 
   it('repairs an edited leader whose followers have executed nothing since their restart', async () => {
