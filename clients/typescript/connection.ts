@@ -63,7 +63,7 @@ export class Connection {
   }
 
   #flush(): void {
-    if (!this.#socket.destroyed) this.#socket.write(this.#output);
+    if (this.#output !== '' && !this.#socket.destroyed) this.#socket.write(this.#output);
     this.#output = '';
   }
 
@@ -84,6 +84,7 @@ export class Connection {
   /** Closes the connection without notifying its owner. */
   drop(): void {
     this.#dropped = true;
+    this.#flush();
     this.#socket.destroy();
   }
 

@@ -194,11 +194,12 @@ class Connection(asyncio.Protocol):
 
     def _flush(self) -> None:
         output, self._output = self._output, []
-        if self._transport is not None and not self._over:
+        if output and self._transport is not None and not self._over and not self._transport.is_closing():
             self._transport.write(b"".join(output))
 
     def drop(self) -> None:
         """Closes the connection without notifying its owner."""
+        self._flush()
         self._is_dropped = True
         if self._transport is not None:
             self._transport.abort()
