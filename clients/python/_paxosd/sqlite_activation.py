@@ -12,6 +12,8 @@ from .sqlite_files import replace_file
 from .sqlite_migrations import CHANGED_MIGRATIONS, MigrationPlan
 
 _SUFFIX = ".migrations"
+# Trials of other versions must not displace the active one.
+_MAX_VERSIONS = 100
 
 
 class SnapshotOrigin(NamedTuple):
@@ -29,25 +31,33 @@ def require_same_migrations(path: str, snapshot: SnapshotOrigin, plan: Migration
     if origin == "own":
         # This precedes the refusal, after which the node falls back to older snapshots.
         record_migrations(path, activation, plan.applied)
-    recorded = _read_record(path)
-    if recorded.startswith(_encode(activation, [])) and recorded != _encode(activation, plan.planned):
-        raise RuntimeError(CHANGED_MIGRATIONS)
+    recorded = next((line for line in _read_record(path) if _is_for(activation, line)), None)
+    if recorded is not None and recorded != _line_of(activation, plan.planned):
+        raise RuntimeError(f"{CHANGED_MIGRATIONS}. If the leader runs this same program, delete {path}{_SUFFIX} instead")
 
 
 def record_migrations(path: str, activation: str, checksums: Sequence[str]) -> None:
     """Records the checksums of the migrations with which a version runs."""
-    content = _encode(activation, checksums)
-    if activation and _read_record(path) != content:
-        replace_file(path + _SUFFIX, content)
+    lines = _read_record(path)
+    line = _line_of(activation, checksums)
+    if not activation or lines[-1:] == [line]:
+        return
+    kept = [*(other for other in lines if not _is_for(activation, other)), line][-_MAX_VERSIONS:]
+    replace_file(path + _SUFFIX, "".join(f"{one}\n" for one in kept).encode())
 
 
-def _read_record(path: str) -> bytes:
+def _read_record(path: str) -> list[str]:
+    """The file has a line for each version, with the most recently loaded one last."""
     try:
-        with open(path + _SUFFIX, "rb") as file:
-            return file.read()
+        with open(path + _SUFFIX, encoding="utf-8") as file:
+            return file.read().split("\n")[:-1]
     except FileNotFoundError:
-        return b""
+        return []
 
 
-def _encode(activation: str, checksums: Sequence[str]) -> bytes:
-    return "".join(f"{line}\n" for line in (activation, *checksums)).encode()
+def _line_of(activation: str, checksums: Sequence[str]) -> str:
+    return f"{activation}\t{','.join(checksums)}"
+
+
+def _is_for(activation: str, line: str) -> bool:
+    return line.startswith(f"{activation}\t")

@@ -3,7 +3,7 @@
 import errno
 import sqlite3
 from typing import Literal
-from zoneinfo import ZoneInfoNotFoundError
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 # "deterministic": it follows from the request and the state. "local": it depends on the machine or the
 # moment. "damage": the database file cannot be trusted.
@@ -41,14 +41,24 @@ def result_code_of(error: BaseException) -> int | None:
 def kind_of(error: BaseException | None) -> ErrorKind:
     """Classifies an error, and those that its traceback shows as causes."""
     seen = set()
-    # The context of a misspelt time zone is a missing file or module.
-    while error is not None and id(error) not in seen and not isinstance(error, ZoneInfoNotFoundError):
+    while error is not None and id(error) not in seen:
+        # The context of a misspelt time zone is a missing file or module, too.
+        if isinstance(error, ZoneInfoNotFoundError):
+            return "deterministic" if _has_time_zones() else "local"
         seen.add(id(error))
         kind = _own_kind_of(error)
         if kind != "deterministic":
             return kind
         error = error.__cause__ if error.__suppress_context__ else error.__context__
     return "deterministic"
+
+
+def _has_time_zones() -> bool:
+    try:
+        ZoneInfo.no_cache("Europe/London")
+    except ZoneInfoNotFoundError:
+        return False
+    return True
 
 
 def _own_kind_of(error: BaseException) -> ErrorKind:

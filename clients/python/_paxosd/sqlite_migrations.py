@@ -68,7 +68,7 @@ def require_migrated(guard: Guard, migrations: Sequence[Migration]) -> None:
 
 def is_adopted(guard: Guard) -> bool:
     """Whether `migrate` would regard the first migration as applied, because another program has created the tables."""
-    return not has_table(guard, "paxosd_migrations") and bool(schema_of(guard))
+    return not has_table(guard, "paxosd_migrations") and not is_empty(guard) and bool(schema_of(guard))
 
 
 def require_same_schema(adopted: Guard, scratch: Guard, first: Migration) -> None:

@@ -306,6 +306,15 @@ function testVersions({ start, path }: Site): void {
     expect(await load([SCHEMA, SECOND, THIRD], 'cutover', 'v3@5')).to.equal('[[110],[120]]');
   });
 
+  it('remembers the migrations of the active version after the trial of another', async () => {
+    await saveFirstVersion();
+    expect(await load([SCHEMA, SECOND], 'cutover', 'v2@5')).to.equal('[[10],[20]]');
+    expect(await load([SCHEMA, SECOND, THIRD], 'trial', 'v3@5')).to.equal('[[110],[120]]');
+    const refusal = await load([SCHEMA, SECOND, THIRD], 'cutover', 'v2@5');
+    expect(refusal).to.match(REFUSAL).and.include('app.db.migrations');
+    expect(await load([SCHEMA, SECOND], 'cutover', 'v2@5')).to.equal('[[10],[20]]');
+  });
+
   it('does not evade a refusal if the node falls back to the snapshot of the cutover', async () => {
     await saveFirstVersion();
     expect(await load([SCHEMA, SECOND], 'own', 'v1@3', 'new-node')).to.match(REFUSAL);
@@ -418,6 +427,16 @@ for (const probe of PROBES) {
     testVersions(site);
     testAdoption(site);
     testDamage(site);
+
+    if (probe.name === 'Python') {
+      it('exits instead of responding on a machine without time zones', async () => {
+        const [python = '', ...script] = probe.command;
+        const variables = [`PAXOSD_APP_DIR=${site.path('')}`, 'PYTHONTZPATH='];
+        // Without the site packages, the package tzdata is missing too.
+        const run = await startApp('env', ...variables, python, '-S', ...script, '[]');
+        expect(await expectExit(run, run.handle({ end: 'time-zone' }), 1)).to.include('No time zone found');
+      });
+    }
 
     it('names the remedy if the node gives it no directory', async () => {
       const failure = await startApp('env', '-u', 'PAXOSD_APP_DIR', ...probe.command, '[]').catch(String);
