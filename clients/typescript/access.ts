@@ -3,6 +3,7 @@ import { CLIENT_VARIABLE, type ClientFile } from './credentials.js';
 import { lookupOnce } from './lookup.js';
 import type { ClusterInfo } from './cluster-info.js';
 import type { ServerAddress } from './messages.js';
+import type { ClientOptions } from './options.js';
 
 /** Settings for connecting to nodes. */
 export interface Access {
@@ -12,6 +13,7 @@ export interface Access {
    */
   readonly clusterInfo?: ClusterInfo;
   readonly lookup?: LookupFunction | undefined;
+  readonly connectLocally?: ClientOptions['connectLocally'];
   /** The credentials to present over TLS. If undefined, the connection is unauthenticated plain text. */
   readonly credentials?: ClientFile | undefined;
 }
@@ -25,6 +27,8 @@ export interface Opened {
 /** Starts connecting to a node. The first message must carry the token, if there is one. */
 export function openSocket(server: ServerAddress, access: Access): Opened {
   const { credentials, clusterInfo } = access;
+  const local = access.connectLocally?.(server);
+  if (local !== undefined) return { socket: local, token: credentials?.token };
   const look = access.lookup ?? lookupOnce;
   const lookup = clusterInfo?.noting(look, server) ?? look;
   if (credentials !== undefined) return credentials.connect(server, lookup);

@@ -101,7 +101,8 @@ export class Client {
       silence_ms: options.silence_ms ?? DEFAULT_SILENCE_MS,
     };
     this.#credentials = credentialsFrom(options.credentials);
-    const access = { lookup: options.lookup, credentials: this.#credentials, clusterInfo: this.#clusterInfo };
+    const { lookup, connectLocally } = options;
+    const access = { lookup, connectLocally, credentials: this.#credentials, clusterInfo: this.#clusterInfo };
     const way = { ...this.#limits, servers: this.#servers, access };
     this.#followerReads = new FollowerReads(way);
     this.#watches = new Watches(way);

@@ -130,6 +130,11 @@ export class ClientFile {
     return { socket, token };
   }
 
+  /** The token in the current file. */
+  get token(): string {
+    return this.#newest().token;
+  }
+
   /** Whether the role of the token forbids sessions. */
   get readsOnly(): boolean {
     return READERS.test(this.#contents?.token ?? '');

@@ -1,4 +1,5 @@
-import type { LookupFunction } from 'node:net';
+import type { LookupFunction, Socket } from 'node:net';
+import type { ServerAddress } from './messages.js';
 
 /** A session: the id assigned by a node and the number of the next request. */
 export interface Session {
@@ -48,6 +49,12 @@ export interface ClientOptions {
    * while a lookup is pending. `lookupInSubprocess` avoids that.
    */
   readonly lookup?: LookupFunction;
+  /**
+   * For a client inside a node: returns a connection to that node that needs no network, or undefined for any other.
+   *
+   * @internal
+   */
+  readonly connectLocally?: (server: ServerAddress) => Socket | undefined;
 }
 
 /** Options of a single request. */

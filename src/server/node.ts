@@ -258,7 +258,7 @@ export class Node implements StatusSource {
       monitor: this.#monitor,
       status: () => this.status,
       whyNotReady: () => this.#not_ready,
-      own: this.#listener.address,
+      listener: this.#listener,
       routes: flight_recorder.routes,
     });
     cleanup.add(() => http?.close());

@@ -78,6 +78,11 @@ export class Authentication {
     this.#listener.enter(socket);
   }
 
+  /** Admits a connection that does not leave this process, and is therefore as private as an encrypted one. */
+  enterLocally(socket: Socket): void {
+    this.#onConnection({ socket, is_plain: false, know: () => undefined });
+  }
+
   /** Forgets a closed connection. */
   leave(connection: ClientConnection): void {
     this.#unauthenticated.delete(connection);
@@ -113,7 +118,7 @@ export class Authentication {
     this.#listener.close();
   }
 
-  #onConnection({ socket, is_plain, know }: IncomingConnection): void {
+  #onConnection({ socket, is_plain, know }: Pick<IncomingConnection, 'socket' | 'is_plain' | 'know'>): void {
     const { guard, connect, claimSlot, isPeerHost } = this.#options;
     const is_far = is_plain && !isLocal(socket);
     const host = plainHost(socket.remoteAddress ?? '');

@@ -34,6 +34,7 @@ import { ClientConnection, type ConnectionContext, type ConnectionHandlers } fro
 import type { AuthConfig } from '../common/auth-config.js';
 import { AdmissionControl } from './admission-control.js';
 import { LargeMessageLimiter } from './large-message-limiter.js';
+import { LocalSocket } from './local-socket.js';
 import { WriteBuffer } from './write-buffer.js';
 import { plainHost } from '../common/hosts.js';
 import { listenError } from '../common/listen-error.js';
@@ -329,6 +330,13 @@ class Listener implements ClientListener {
     else if (this.#ordinaryLeft() > 0) this.#admitOrdinary(socket);
     else if (this.#mayClaimReserved(plainHost(socket.remoteAddress))) this.#putOnProbation(socket);
     else this.#rejectSocket(socket);
+  }
+
+  connectLocally(): Socket {
+    const [client, server] = LocalSocket.pair();
+    if (this.#authentication === undefined || this.#closing !== undefined) this.#accept(server);
+    else this.#authentication.enterLocally(server);
+    return client;
   }
 
   #mayClaimReserved(remote_address: string): boolean {

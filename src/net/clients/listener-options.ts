@@ -1,3 +1,4 @@
+import type { Socket } from 'node:net';
 import type { Address } from '../../core/types/address.js';
 import { MessageType } from '../../core/types/message.js';
 import type { MessageWriter } from '../../wire/bytes/message-writer.js';
@@ -114,6 +115,8 @@ export interface ClientListener {
   readonly connection_counts?: ConnectionCounts | undefined;
   /** Binds the port. Call once; rejects with a `ListenError` on failure. */
   listen(): Promise<void>;
+  /** Opens a connection from within this process. With a key, it needs a token but no TLS. */
+  connectLocally(): Socket;
   /**
    * Returns the longest time that a client's message has taken to arrive, or a response to leave, since the
    * last call. Log streams and the messages of peers do not count.

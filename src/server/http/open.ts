@@ -1,10 +1,10 @@
 import { hostname } from 'node:os';
-import type { Address } from '../../core/types/address.js';
 import { knownLeader } from '../../core/liveness/election.js';
 import { idOfAgent } from '../../core/types/ids.js';
 import { WATCH_SHARE } from '../../driver/watches.js';
 import type { AgentState } from '../../core/state/state.js';
 import { numericAddress } from '../../net/agents/peer-resolver.js';
+import type { ClientListener } from '../../net/clients/client-listener.js';
 import { errorCode } from '../../common/errors.js';
 import { limitedLog, type Log } from '../../common/logging.js';
 import { clientServers } from '../../cluster/endpoint/listening.js';
@@ -32,8 +32,8 @@ export interface HttpParts {
   readonly whyNotReady: () => Condition | undefined;
   /** Additional routes. */
   readonly routes: Routes;
-  /** The address on which this node listens for clients. */
-  readonly own: Address;
+  /** This node's port for clients. */
+  readonly listener: ClientListener;
   /** The HTTP connection limit. */
   readonly max_connections: number;
   readonly log: Log;
@@ -72,7 +72,7 @@ export async function openHttp(parts: HttpParts): Promise<HttpServer | undefined
 }
 
 function newRequests(
-  { options, state, security, own, max_connections }: HttpParts,
+  { options, state, security, listener, max_connections }: HttpParts,
   names: () => string[],
 ): RequestHandler {
   const { guard } = security;
@@ -82,7 +82,8 @@ function newRequests(
   // Written now, because the disk may be full by the first request. That request reports any error.
   for (const pass of Object.values(passes)) void pass?.path().catch(() => undefined);
   const forwarder = new ClusterForwarder({
-    servers: () => clientServers(own, state),
+    servers: () => clientServers(listener.address, state),
+    connectLocally: () => listener.connectLocally(),
     credentials: async (right) => (await passes[right]?.path()) ?? '',
   });
   return new RequestHandler({

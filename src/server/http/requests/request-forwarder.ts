@@ -1,6 +1,6 @@
 /**
  * Sends the requests of HTTP clients to the cluster. It uses the regular client library, which finds the
- * leader and retries (clients/README.md).
+ * leader and retries (clients/README.md). It reaches this node's own client port in memory.
  *
  * The cluster executes a request once per session and request number. An idempotency key is such a pair, so a
  * retry with the same key is recognized at any node. Requests without a key use a session of this node.
@@ -13,7 +13,9 @@
  *   numbers.
  * - A `Client` is closed with its last request, unless it holds this node's own session.
  */
+import type { Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
+import { formatAddress } from '../../../core/types/address.js';
 import { clientLibrary } from './client-library.js';
 import type { Right } from './node-credentials.js';
 import type { Answer, Client, WatchEvent, RequestError, Session } from 'paxosd/client';
@@ -50,6 +52,8 @@ export interface RequestForwarder {
 export interface ForwarderOptions {
   /** The nodes' addresses, this node first. */
   readonly servers: () => readonly string[];
+  /** Connects to this node without a socket. */
+  readonly connectLocally: () => Socket;
   /** Returns the path of a credentials file; empty if the cluster has no key. */
   readonly credentials: (right: Right) => Promise<string>;
 }
@@ -208,6 +212,10 @@ export class ClusterForwarder implements RequestForwarder {
       const client = new Client({
         servers,
         credentials,
+        connectLocally: ({ host, port }) =>
+          formatAddress({ address: host, port: String(port) }) === servers[0]
+            ? this.#options.connectLocally()
+            : undefined,
         timeout_ms: TIMEOUT_MS,
         ...(session && { session }),
       });
