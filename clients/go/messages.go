@@ -3,6 +3,8 @@ package paxosd
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
@@ -121,9 +123,10 @@ func encodeLine(value any) []byte {
 // entry is copied to the top level.
 func readLine(line []byte) ([]*message, error) {
 	var messages []*message
-	for decoder := json.NewDecoder(bytes.NewReader(line)); ; {
+	// Lone surrogates count as invalid UTF-8. The first version of the package would scan each value twice more.
+	for decoder := jsontext.NewDecoder(bytes.NewBuffer(line), jsontext.AllowInvalidUTF8(true), jsontext.AllowDuplicateNames(true)); ; {
 		m := &message{}
-		if err := decoder.Decode(&m); errors.Is(err, io.EOF) {
+		if err := jsonv2.UnmarshalDecode(decoder, &m); errors.Is(err, io.EOF) {
 			return messages, nil
 		} else if err != nil || m == nil {
 			return nil, fmt.Errorf("%.80q is not a valid message", line)
