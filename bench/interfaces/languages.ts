@@ -32,7 +32,9 @@ export const TYPESCRIPT: Programs = {
 
 function python(directory: string): Programs {
   const path = join(CLIENTS, 'python');
-  const python3: Command = ['env', `PYTHONPATH=${path}`, `PYTHONPYCACHEPREFIX=${directory}`, 'python3'];
+  // The bytecode is cached outside the checkout. Without it, each start would compile the standard library.
+  const caching = ['-u', 'PYTHONDONTWRITEBYTECODE', `PYTHONPYCACHEPREFIX=${directory}`];
+  const python3: Command = ['env', ...caching, `PYTHONPATH=${path}`, 'python3'];
   return {
     kvapp: [...python3, join(path, 'kvapp.py')],
     kvclient: [...python3, join(path, 'kvclient.py')],

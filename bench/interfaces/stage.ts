@@ -91,6 +91,18 @@ export class Stage implements AsyncDisposable {
     return new Stage(context, directory, generator, plain, keyed, etcd, started.move());
   }
 
+  /** Lets the nodes compile their common paths, which takes longer than the warm-up of a row. */
+  async warmUp(ms: number): Promise<void> {
+    for (const { http, credentials } of [this.plain, this.keyed]) {
+      for (const [, shape] of writesAndReads(48)) {
+        await this.load({ protocol: 'paxosd-http', address: http.leader, credentials }, shape)(
+          'value',
+          ms / 2,
+        );
+      }
+    }
+  }
+
   /** Builds the programs on first use. */
   languages(): ReturnType<typeof buildLanguages> {
     this.#languages ??= buildLanguages(this.directory);

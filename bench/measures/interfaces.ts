@@ -22,6 +22,7 @@ export const interfaces: Measure = {
     const rounds = Math.ceil(scale.paired_rounds / DIVISOR);
     const timing = { rounds, turn_ms: TURN_MS, warm_up_ms: scale.compile_ms / DIVISOR };
     await using stage = await Stage.start(context, await mkdtemp(join(context.directory, 'interfaces-')));
+    await stage.warmUp(scale.compile_ms);
     context.onLoad();
     const tables: Table[] = [];
     for (const name of scale.interfaces) {
