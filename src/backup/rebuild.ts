@@ -18,7 +18,7 @@ import {
 } from '../core/types/ids.js';
 import { MAX_ROUND_JUMP, RECOVERED_ROUND_JUMP, RECOVERED_ROUND_SHARE } from '../core/types/limits.js';
 import { changeMembers, indexOf, type Membership } from '../core/types/membership.js';
-import { CLIENT_IDS_PER_ROUND } from '../core/types/message.js';
+import { CLIENT_IDS_PER_ROUND, isKeyId } from '../core/types/message.js';
 import { quorumSize } from '../core/types/quorum.js';
 import type { Predecessor } from '../journal/identity.js';
 import { JournalError } from '../journal/journal-error.js';
@@ -333,7 +333,10 @@ function freshRound(sources: readonly RecoverySource[], accepted: readonly Decre
 function spentRound({ identity, state }: RecoverySource, accepted: readonly Decree[]): number {
   const { seen, proposer, learner } = state;
   if (identity.is_backup !== true || proposer.used >= 0) return Math.max(seen, proposer.used);
-  const ids = [...learner.sessions.sessions.keys(), ...accepted.map(({ id }) => id)];
+  const ids = [
+    ...learner.sessions.sessions.keys(),
+    ...accepted.map(({ id }) => id).filter((id) => !isKeyId(id)),
+  ];
   const highest = ids.reduce((most: number, id) => Math.max(most, id), learner.sessions.floor);
   return Math.max(seen, Math.floor(highest / CLIENT_IDS_PER_ROUND));
 }

@@ -27,6 +27,7 @@ import {
   forgetProposed,
   hasExhaustedIds,
   onClient,
+  onKeysRefused,
   onTransportStatus,
   refuseWaiting,
   releaseWaiting,
@@ -180,6 +181,8 @@ function handle(agent: AgentState, out: Outbox, event: Event): void {
       return proposeSystemEntry(agent, out, event.decree);
     case 'large-value-transport':
       return onTransportStatus(agent, out, event.refusal);
+    case 'keys-refused':
+      return onKeysRefused(agent, out, event.reason);
     case 'check-leadership':
       return requestOwnCheck(agent);
     case 'request-read-index':

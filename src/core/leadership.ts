@@ -97,6 +97,7 @@ export function endTermForRenewal(agent: AgentState, out: Outbox): void {
   proposer.endTerm(agent);
   reads.restartCheck(agent);
   agent.clients.transport.requested = false;
+  agent.clients.has_requested_keys &&= false;
   election.scheduleCampaignTimeout(agent, out);
 }
 

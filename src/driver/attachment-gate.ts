@@ -1,5 +1,5 @@
 import type { AgentState } from '../core/state/state.js';
-import { ATTACHMENTS_FORMAT } from '../core/types/configuration.js';
+import { allowsAttachments } from '../core/types/configuration.js';
 import type { AgentIndex, ConnectionId, Entry, Round } from '../core/types/ids.js';
 import { MAX_REQUESTS_PER_CLIENT } from '../core/types/limits.js';
 import {
@@ -83,7 +83,7 @@ export class AttachmentGate {
 
   /** Whether the applied log allows attachments. If it does not, the entry at the commit index has none. */
   get #is_enabled(): boolean {
-    return (this.#options.state.learner.configuration?.format ?? 0) >= ATTACHMENTS_FORMAT;
+    return allowsAttachments(this.#options.state.learner.configuration?.format ?? 0);
   }
 
   /** The attachment that a value names, or would name after a format change that is not applied here yet. */

@@ -116,6 +116,8 @@ export interface DriverCallbacks {
    * The leader needs the large-value transport. The node dispatches `large-value-transport` with the result.
    */
   onOpenTransport(): void;
+  /** The leader needs the format of keyed requests. The node logs it, or dispatches `keys-refused`. */
+  onEnableKeys(): void;
   /** A peer's snapshot has replaced the start of the log. */
   onInstalled(snapshot: Snapshot): void;
   /** The members or their addresses have changed. */
@@ -627,6 +629,8 @@ export class Driver {
         return;
       case 'open-transport':
         return callbacks.onOpenTransport();
+      case 'enable-keys':
+        return callbacks.onEnableKeys();
       case 'committed':
         this.#committed = effect.committed;
         return;

@@ -36,6 +36,7 @@ const OTHERS = [
   'removed',
   'note',
   'finished',
+  'enable-keys',
 ] as const satisfies readonly Effect['type'][];
 
 const FIRST_SENT = VERDICTS.length;
@@ -196,6 +197,7 @@ function sumOfOther(effect: Other): number {
       return mix(mixText(0, effect.code), effect.text.length);
     case 'cancel-fetch':
     case 'open-transport':
+    case 'enable-keys':
     case 'members':
     case 'removed':
       return 0;

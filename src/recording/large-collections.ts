@@ -1,10 +1,12 @@
 import { EntryMap } from '../core/collections/entry-map.js';
+import { addKey, newKeyTable, saveKeys } from '../core/collections/key-table.js';
 import { ResponseCache } from '../core/collections/response-cache.js';
 import type { Session } from '../core/collections/sessions.js';
 import type { AgentState } from '../core/state/state.js';
 import type { Acceptance } from '../core/collections/acceptances.js';
 import type { Decree } from '../core/types/decree.js';
 import type { ClientId, Entry } from '../core/types/ids.js';
+import type { SavedKey } from '../core/types/snapshot.js';
 import { rawValue, type Value } from '../core/types/value.js';
 
 /**
@@ -14,6 +16,7 @@ import { rawValue, type Value } from '../core/types/value.js';
 export interface Large {
   readonly answers: { readonly entry: Entry; readonly value: Value | undefined };
   readonly sessions: readonly [ClientId, Session];
+  readonly keys: SavedKey;
   readonly accepted: readonly [Entry, Acceptance];
   readonly chosen: readonly [Entry, Decree];
 }
@@ -31,6 +34,7 @@ export function splitState(state: AgentState): { rest: AgentState; parts: Iterab
   const accepted = isLarge(acceptor.accepted) ? acceptor.accepted : undefined;
   const chosen = isLarge(learner.chosen) ? learner.chosen : undefined;
   const sessions = isLarge(learner.sessions.sessions) ? learner.sessions.sessions : undefined;
+  const { keys } = learner.sessions;
   const answers = isLarge(cache) ? cache : undefined;
   const rest: AgentState = {
     ...state,
@@ -38,7 +42,11 @@ export function splitState(state: AgentState): { rest: AgentState; parts: Iterab
     learner: {
       ...learner,
       ...(chosen && { chosen: new EntryMap() }),
-      ...(sessions && { sessions: { ...learner.sessions, sessions: new Map() } }),
+      sessions: {
+        ...learner.sessions,
+        ...(sessions && { sessions: new Map() }),
+        ...(keys && { keys: newKeyTable() }),
+      },
     },
     clients: {
       ...clients,
@@ -49,6 +57,7 @@ export function splitState(state: AgentState): { rest: AgentState; parts: Iterab
     if (accepted) yield* inParts('accepted', accepted);
     if (chosen) yield* inParts('chosen', chosen);
     if (sessions) yield* inParts('sessions', sessions);
+    if (keys) yield* inParts('keys', saveKeys(keys));
     if (answers) yield* inParts('answers', answersIn(answers, learner.committed));
   }
   return { rest, parts: { [Symbol.iterator]: parts } };
@@ -89,6 +98,10 @@ export function restorePart({ acceptor, learner, clients }: AgentState, name: st
       return;
     case 'sessions':
       for (const [id, session] of items as Large['sessions'][]) learner.sessions.sessions.set(id, session);
+      return;
+    case 'keys':
+      learner.sessions.keys ??= newKeyTable();
+      for (const key of items as Large['keys'][]) addKey(learner.sessions.keys, key);
       return;
     case 'answers':
       for (const { entry, value } of items as Large['answers'][]) clients.answers.cache.keep(entry, value);

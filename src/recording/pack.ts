@@ -5,6 +5,7 @@ import { configurationOf } from '../core/types/configuration.js';
 import { decreeOf, type Decree, type Request } from '../core/types/decree.js';
 import { MESSAGE_NAMES, MESSAGES, MessageType, type Message } from '../core/types/message.js';
 import { decreeOfSystemEntry, systemEntryOf } from '../core/types/system-entry.js';
+import { REDACTED_DIGEST } from '../core/types/value-digest.js';
 import { textOf, type Value } from '../core/types/value.js';
 
 /**
@@ -38,6 +39,8 @@ export type Redact = (value: string) => string;
 /** Message fields that are never recorded. A token is a secret, and the core does not read it. */
 const SECRETS: ReadonlySet<string> = new Set(['token']);
 
+const UNREDACTED: Redact = (value) => value;
+
 /** Packs a state or an event. */
 export function pack(data: unknown, redact?: Redact): Packed {
   return new Packer(redact).pack(data, '');
@@ -47,11 +50,13 @@ class Packer {
   /** Objects, numbered in order of first visit. */
   readonly #known = new Map<object, number>();
 
-  constructor(private readonly redact: Redact = (value) => value) {}
+  constructor(private readonly redact: Redact = UNREDACTED) {}
 
   /** `name` is the property name under which `data` is stored. */
   pack(data: unknown, name: string): Packed {
     if (typeof data === 'string') return name === 'value' ? this.redact(data) : data;
+    // A short value could be guessed from its digest.
+    if (name === 'value_digest' && this.redact !== UNREDACTED) return REDACTED_DIGEST;
     if (typeof data !== 'object' || data === null) return (data as Packed | undefined) ?? null;
     if (Array.isArray(data)) return data.map((one) => this.pack(one, name));
     if (name === 'message') return this.#message(data as Message);

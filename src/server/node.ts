@@ -40,6 +40,7 @@ import { formatAddress, nameOf, type Address } from '../core/types/address.js';
 import { idOfAgent, type AgentIndex, type Entry } from '../core/types/ids.js';
 import { addressAt, indexOf } from '../core/types/membership.js';
 import { Driver, type DriverCallbacks } from '../driver/driver.js';
+import { KeyEnabler } from '../driver/key-enabler.js';
 import { LargeValueTransport } from '../driver/large-value-transport.js';
 import { Watches } from '../driver/watches.js';
 import { saveListenAddress } from '../journal/identity.js';
@@ -129,6 +130,7 @@ export class Node implements StatusSource {
   readonly #driver: Driver;
   readonly #watches: Watches;
   readonly #large_values: LargeValueTransport;
+  readonly #key_enabler: KeyEnabler;
   readonly #cluster: ClusterComponents;
   readonly #app: AppComponents;
   readonly #backup: NodeBackup;
@@ -156,6 +158,7 @@ export class Node implements StatusSource {
     this.#driver = this.#newDriver();
     this.#watches = this.#newWatches();
     this.#large_values = this.#newLargeValues();
+    this.#key_enabler = this.#newKeyEnabler();
     this.#cluster = this.#newClusterComponents();
     this.#app = this.#newAppComponents();
     this.replication = this.#newReplicationPeers();
@@ -332,6 +335,7 @@ export class Node implements StatusSource {
     this.#driver.failOpenRequests();
     this.halt();
     this.#large_values.stop();
+    this.#key_enabler.stop();
   }
 
   /** Stops processing events and sending messages. */
@@ -536,6 +540,7 @@ export class Node implements StatusSource {
         this.#callbacks.onCommitted(committed);
       },
       onOpenTransport: () => this.#large_values.open(),
+      onEnableKeys: () => this.#key_enabler.enable(),
       onInstalled: () => application.reload(),
       onRead: (index, reads) => application.read(index, reads),
       onHandled: () => {
@@ -569,6 +574,18 @@ export class Node implements StatusSource {
       state,
       whyNotAll: (format) => this.#peers.whyNotAll(format),
       reaches: (peer) => this.#socket.reaches(peer),
+      newConfiguration: () => nextConfiguration(state.learner, randomHex),
+      dispatch: (event) => this.#driver.dispatch(event),
+      after: afterTimeout,
+    });
+  }
+
+  #newKeyEnabler(): KeyEnabler {
+    const { state, application } = this.#recovered;
+    return new KeyEnabler({
+      state,
+      has_attachments: application.consumer.has_attachments,
+      whyNotAll: (format) => this.#peers.whyNotAll(format),
       newConfiguration: () => nextConfiguration(state.learner, randomHex),
       dispatch: (event) => this.#driver.dispatch(event),
       after: afterTimeout,

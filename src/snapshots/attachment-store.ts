@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { describeError, hasCode } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
-import { ATTACHMENTS_FORMAT } from '../core/types/configuration.js';
+import { allowsAttachments, ATTACHMENTS_FORMAT } from '../core/types/configuration.js';
 import { NO_CLIENT, idOfAgent, type AgentIndex, type Entry } from '../core/types/ids.js';
 import type { JournalRecord } from '../core/types/record.js';
 import type { Value } from '../core/types/value.js';
@@ -101,7 +101,7 @@ export class AttachmentStore {
   async open(directory_format: number): Promise<void> {
     const { storage, directory } = this.#options;
     const files = await this.#list();
-    this.#is_used = directory_format >= ATTACHMENTS_FORMAT || files.length > 0;
+    this.#is_used = allowsAttachments(directory_format) || files.length > 0;
     for (const file of files) {
       if (isAttachmentName(file)) this.#held.add(file);
       else if (file.endsWith(DRAFT_SUFFIX) || file.endsWith(PARTIAL_SUFFIX)) await this.#remove(file);

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { describeError, hasCode } from '../common/errors.js';
 import { noteBulkBuffer } from '../common/heap.js';
-import { ATTACHMENTS_FORMAT } from '../core/types/configuration.js';
+import { allowsAttachments } from '../core/types/configuration.js';
 import { textOf, type Value } from '../core/types/value.js';
 import { JournalError } from '../journal/journal-error.js';
 import { unreadable, unwritable, writeFully, type Storage } from '../journal/storage.js';
@@ -47,10 +47,10 @@ export function isAttachmentName(text: string): boolean {
 
 /**
  * The attachment that a value names in a log that has reached `format`. Only the log of a `--keep` cluster
- * reaches ATTACHMENTS_FORMAT, so the values of an application are never inspected.
+ * has a format that allows attachments, so the values of an application are never inspected.
  */
 export function attachmentOf(value: Value, format: number): string | undefined {
-  if (format < ATTACHMENTS_FORMAT || value.length > MAX_VALUE_LENGTH) return undefined;
+  if (!allowsAttachments(format) || value.length > MAX_VALUE_LENGTH) return undefined;
   const name = IN_VALUE.exec(textOf(value))?.[1];
   return name !== undefined && isAttachmentName(name) ? name : undefined;
 }

@@ -2,7 +2,7 @@ import { readActiveVersion, readSkips } from '../core/types/app-version.js';
 import type { Entry } from '../core/types/ids.js';
 import { readMembership, writeMembership } from '../core/types/membership.js';
 import type { PendingAction } from '../core/types/pending-action.js';
-import type { CachedResponse, SavedSession, Snapshot } from '../core/types/snapshot.js';
+import type { CachedResponse, SavedKey, SavedSession, Snapshot } from '../core/types/snapshot.js';
 import type { RawValue } from '../core/types/value.js';
 import { lineOf, lineOfPieces, textOfLine } from '../journal/format.js';
 
@@ -13,6 +13,7 @@ import { lineOf, lineOfPieces, textOfLine } from '../journal/format.js';
  *                            "floor":…,"app_bytes":…,"app":{"version":…,"at":…,"from":…},"skips":[{"entry":…,"at":…}],"time_ms":…,
  *                            "log_hashes":[{"first":…,"hashes":[…]}]}
  *     <crc> session {"id":…,"floor":…,"numbers":[…]}     one per session, least recently used first
+ *     <crc> keys [["ID:NO",ENTRY,DIGEST],…]              keyed requests in log order, from format 7
  *     <crc> answer {"entry":…,"value":…}                 no `value` if too large to send; `wishes`: digest of its actions
  *     <crc> open {"key":…,"value":…,"at_ms":…}           a pending alarm, or a pending call with its `name`
  *     <crc> objects {"count":…,"bytes":…,"new_bytes":…}  only if the application file has an object list
@@ -29,6 +30,11 @@ export const BULK_BYTES = 16 * PART_BYTES;
 
 /** Checksums per line. */
 const PARTS_PER_LINE = 1024;
+
+/** About 30 kB per line. */
+const KEYS_PER_LINE = 512;
+
+type StoredKey = readonly [name: string, entry: Entry, value_digest: number];
 
 /** The expected size and checksums of the application file. */
 export interface AppFile {
@@ -57,7 +63,7 @@ export interface Contents extends AppFile {
 /** Generates the lines lazily, because the sessions may contain a million numbers. */
 export function* linesOf({ snapshot, app_bytes, parts, objects }: Contents): Generator<Buffer, void> {
   const { entry, configuration, active_version, skips, time_ms, membership } = snapshot;
-  const { floor, sessions, answers, open = [] } = snapshot;
+  const { floor, sessions, keys = [], answers, open = [] } = snapshot;
   let lines = 0;
   const line = (word: string, what: unknown): Buffer => {
     lines++;
@@ -77,6 +83,7 @@ export function* linesOf({ snapshot, app_bytes, parts, objects }: Contents): Gen
     log_hashes: snapshot.log_hashes,
   });
   for (const session of sessions) yield line('session', session);
+  for (const batch of keyBatches(keys)) yield line('keys', batch);
   for (const [at, value, actions_digest] of answers) {
     if (typeof value === 'object') {
       lines++;
@@ -89,6 +96,17 @@ export function* linesOf({ snapshot, app_bytes, parts, objects }: Contents): Gen
     yield line('parts', parts.slice(i, i + PARTS_PER_LINE));
   }
   yield line('end', { lines });
+}
+
+function* keyBatches(keys: Iterable<SavedKey>): Generator<StoredKey[], void> {
+  let batch: StoredKey[] = [];
+  for (const { name, entry, value_digest } of keys) {
+    batch.push([name, entry, value_digest]);
+    if (batch.length < KEYS_PER_LINE) continue;
+    yield batch;
+    batch = [];
+  }
+  if (batch.length > 0) yield batch;
 }
 
 /** The same bytes as for the decoded response, because a raw value is what JSON.stringify writes. */
@@ -118,6 +136,7 @@ export class SnapshotReader {
   #ended = false;
   #objects: ObjectTotals | undefined;
   readonly #sessions: SavedSession[] = [];
+  readonly #keys: SavedKey[] = [];
   readonly #answers: CachedResponse[] = [];
   readonly #open: PendingAction[] = [];
   readonly #parts: number[] = [];
@@ -151,6 +170,11 @@ export class SnapshotReader {
         return `it has version ${this.#head.version}, but this release supports ${VERSION}`;
       case 'session':
         this.#sessions.push(JSON.parse(json) as SavedSession);
+        return undefined;
+      case 'keys':
+        for (const [name, entry, value_digest] of JSON.parse(json) as StoredKey[]) {
+          this.#keys.push({ name, entry, value_digest });
+        }
         return undefined;
       case 'answer': {
         const {
@@ -200,7 +224,8 @@ export class SnapshotReader {
     };
     const about = { entry, configuration, ...known, floor };
     const open = this.#open.length > 0 && { open: this.#open };
-    const snapshot = { ...about, sessions: this.#sessions, answers: this.#answers, ...open };
+    const keys = this.#keys.length > 0 && { keys: this.#keys };
+    const snapshot = { ...about, sessions: this.#sessions, ...keys, answers: this.#answers, ...open };
     return { snapshot, app_bytes, parts: this.#parts, ...(this.#objects && { objects: this.#objects }) };
   }
 }

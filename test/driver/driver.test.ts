@@ -55,6 +55,7 @@ function stalled(): {
       onCommitted: noop,
       onInstalled: noop,
       onOpenTransport: noop,
+      onEnableKeys: noop,
       onRead: noop,
       onHandled: noop,
       onFatal: (error) => {

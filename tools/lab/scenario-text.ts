@@ -138,6 +138,8 @@ export function showEffect(
       return `${self} fetches the log of ${effect.peer} from entry ${effect.first}`;
     case 'open-transport':
       return `${self} requests a connection for large values`;
+    case 'enable-keys':
+      return `${self} requests the format of keyed requests`;
     case 'cancel-fetch':
       return `${self} has caught up and closes the stream`;
     case 'committed':

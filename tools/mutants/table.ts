@@ -260,6 +260,18 @@ export const PROTOCOL_MUTANTS = {
     'A snapshot orders sessions by id instead of by last entry.',
     ['core/collections/sessions', '= [...table.sessions]', '$&.sort(([a], [b]) => ($on ? a - b : 0))'],
   ],
+  keys_not_saved: [
+    'A snapshot omits the keyed requests.',
+    ['core/collections/sessions', 'saveKeys(table.keys)', '$on ? [] : $&'],
+  ],
+  compacted_key_matches_any_value: [
+    'A key whose entry is compacted gets the original response, whatever its value.',
+    ['core/clients/responses', 'if (is_reused', '$& && !$on'],
+  ],
+  keys_before_format: [
+    'A keyed request is proposed before the log has the format that allows it.',
+    ['core/clients/keyed-requests', 'learner.sessions.keys === undefined', '$& && !$on'],
+  ],
   commit_index_not_durable: [
     'The commit index is never journaled.',
     ['core/state/outbox', '=== learner.recorded', '$& || $on'],

@@ -2,6 +2,7 @@ import { hasExecuted } from '../../core/clients/responses.js';
 import { chosenDecree, isMarkedSkipped } from '../../core/safety/learner.js';
 import type { AgentState } from '../../core/state/state.js';
 import { VERSIONS_FORMAT } from '../../core/types/configuration.js';
+import { isKeyId } from '../../core/types/message.js';
 import type { Decree } from '../../core/types/decree.js';
 import type { Event } from '../../core/types/event.js';
 import { idOfAgent, type AgentIndex, type Entry } from '../../core/types/ids.js';
@@ -184,6 +185,7 @@ export class Skips {
 /** Says what an entry is, without its value, which may be secret. */
 export function describeEntry(decree: Decree): string {
   const { of, outcome } = systemEntryOf(decree) ?? {};
+  if (isKeyId(decree.id)) return 'a request with an idempotency key';
   if (of === undefined) return `request ${decree.no} of session ${decree.id}`;
   const origin = `that entry ${entryOfKey(of)} requested`;
   return outcome === undefined

@@ -5,7 +5,7 @@ import { DamagedObject, readBackupKey, seal, unseal, WrongKey, type BackupKey } 
 import { infoKey, timelinesOf, type Timeline, type TimelineInfo } from './layout.js';
 
 /** The newest format that this release reads and writes. Every later release must read it. */
-export const BACKUP_FORMAT = 3;
+export const BACKUP_FORMAT = 4;
 
 /** Descriptions downloaded at a time. */
 const INFO_WINDOW = 8;

@@ -2,7 +2,7 @@
  * Stores the attachments of a timeline's entries. Each is an object of its own, named by its entry, and is
  * uploaded before the segment that names it (spec.md, "Attachments").
  */
-import { ATTACHMENTS_FORMAT, FIRST_FORMAT } from '../../core/types/configuration.js';
+import { allowsAttachments, FIRST_FORMAT } from '../../core/types/configuration.js';
 import type { ClusterDescription } from '../../server/backup/protocol.js';
 import { attachmentOf, verifyAttachment } from '../../snapshots/attachments.js';
 import { prefetch, type Archive } from './archive.js';
@@ -25,7 +25,7 @@ export interface LoggedLines {
 
 export function attachmentsIn({ first, lines, cluster }: LoggedLines): LoggedAttachment[] {
   const format = cluster?.log_format ?? FIRST_FORMAT;
-  if (format < ATTACHMENTS_FORMAT) return [];
+  if (!allowsAttachments(format)) return [];
   return lines.flatMap((line, i) => {
     const name = line.length > MAX_LINE_LENGTH ? undefined : attachmentOf(decreeOfLine(line).value, format);
     return name === undefined ? [] : [{ entry: first + i, name }];

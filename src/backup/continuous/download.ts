@@ -3,7 +3,7 @@ import { isObsolete } from '../../core/types/app-version.js';
 import { formatAfterSnapshot } from '../../core/types/configuration.js';
 import { round as roundOf } from '../../core/types/ids.js';
 import { indexOf, readMembership } from '../../core/types/membership.js';
-import { CLIENT_IDS_PER_ROUND } from '../../core/types/message.js';
+import { CLIENT_IDS_PER_ROUND, isKeyId } from '../../core/types/message.js';
 import { disk } from '../../journal/storage.js';
 import { parseAddress } from '../../options/options.js';
 import { writeKeyMarker } from '../../cluster/endpoint/security.js';
@@ -120,7 +120,7 @@ async function build(archive: Archive, directory: string, options: DownloadOptio
       }
       for (const line of batch.lines) {
         const decree = decreeOfLine(line);
-        session = Math.max(session, decree.id);
+        if (!isKeyId(decree.id)) session = Math.max(session, decree.id);
         made.append(decree);
       }
       await made.drained();

@@ -45,9 +45,10 @@ export interface Base {
 export interface TimelineInfo extends ClusterDescription {
   /**
    * Format 1 lacks the optional fields and attachments. Only the cluster that started it continues such a
-   * timeline. Format 3 differs from 2 only in that its log may have the owners of files.
+   * timeline. Format 3 differs from 2 only in that its log may have the owners of files, and format 4 in that
+   * it may have keyed requests.
    */
-  readonly format: 1 | 2 | 3;
+  readonly format: 1 | 2 | 3 | 4;
   readonly reason: TimelineReason;
   /** The timelines that this one continues or was restored from, oldest first. */
   readonly ancestors: readonly string[];

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { ATTACHMENTS_FORMAT, OWNERS_FORMAT } from '../../core/types/configuration.js';
+import { ATTACHMENTS_FORMAT, KEYS_FORMAT, OWNERS_FORMAT } from '../../core/types/configuration.js';
 import { JournalError } from '../../journal/journal-error.js';
 import { disk } from '../../journal/storage.js';
 import type {
@@ -316,7 +316,8 @@ export class Uploader {
   }
 }
 
-function timelineFormatFor({ log_format = 0 }: ClusterDescription): 2 | 3 {
+function timelineFormatFor({ log_format = 0 }: ClusterDescription): 2 | 3 | 4 {
+  if (log_format >= KEYS_FORMAT) return 4;
   return log_format >= OWNERS_FORMAT ? 3 : 2;
 }
 

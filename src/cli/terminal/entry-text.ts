@@ -1,6 +1,7 @@
 /** Formats one entry of the log, for `paxosd journal --entry`. */
 import { configurationOf } from '../../core/types/configuration.js';
 import { isNoOp, type Decree } from '../../core/types/decree.js';
+import { isKeyId } from '../../core/types/message.js';
 import { entryOfKey } from '../../core/types/pending-action.js';
 import { systemEntryOf, type CallOutcome, type SystemEntry } from '../../core/types/system-entry.js';
 import { textOf } from '../../core/types/value.js';
@@ -46,6 +47,7 @@ function describeKind(content: Content): string {
     'requested_by' in content ? `that entry ${content.requested_by.toLocaleString('en')} requested` : '';
   switch (content.kind) {
     case 'request':
+      if (isKeyId(content.session)) return 'a request with an idempotency key';
       return `request ${content.number} of session ${content.session}`;
     case 'alarm':
       return `an alarm or the deadline of a call ${origin}`;

@@ -18,6 +18,7 @@
  * - `poll` and `maintain` start no work while other work is in progress (`#busy`). A failure delays the next
  *   attempt, and never stops the node.
  */
+import { hasRequests } from '../../core/collections/sessions.js';
 import { snapshotOf } from '../../core/safety/installation.js';
 import { assertInvariant } from '../../core/state/invariants.js';
 import type { AgentState } from '../../core/state/state.js';
@@ -611,11 +612,13 @@ export class SnapshotScheduler {
     // same entry.
     const { committed: entry } = learner;
     const { cache } = state.clients.answers;
-    const snapshot = snapshotOf({ learner }, configuration, cache.below(entry, answers_from));
+    // The format may have risen since the caller read it.
+    const current = learner.configuration ?? configuration;
+    const snapshot = snapshotOf({ learner }, current, cache.below(entry, answers_from));
     const known = journal.appended;
     const draft = snapshots.begin(entry);
     try {
-      const { open } = await app.save(entry, draft.app_file, learner.sessions.sessions.size > 0, is_first);
+      const { open } = await app.save(entry, draft.app_file, hasRequests(learner.sessions), is_first);
       this.#reclaimer.onSaved(began_ms, now_ms());
       if (is_first && (await snapshots.appBytesOf(draft)) === 0) throw new EmptyStateError();
       // Retaining the probe would shorten the log that a lagging member needs, and free nothing.

@@ -8,7 +8,8 @@
  * 2. `enqueue` proposes the request at once if there is capacity. Otherwise it waits for `drainQueue`.
  * 3. `responses.ts` sends the response when the entry is chosen and the application has executed it.
  *
- * A read skips the log if the application can serve it (`reads.ts`).
+ * A read skips the log if the application can serve it (`reads.ts`). A keyed request has its own id instead of
+ * the session's (`keyed-requests.ts`), and otherwise takes the same steps.
  *
  * Invariants:
  *
@@ -53,6 +54,7 @@ import { roomForWrites } from '../state/app-window.js';
 import { unusedNumber } from './numbers.js';
 import { isProposingPaused, drainSystemEntries } from './system-entries.js';
 import { servesReads, admitRead, awaitsReadHandler } from './reads.js';
+import { awaitsKeyTable, isKeyedRequest, lacksKeyTable } from './keyed-requests.js';
 import { awaitsTransport, whyTooLarge } from './large-values.js';
 import type { Outbox } from '../state/outbox.js';
 import { hasCapacity, isSettled, proposeNew } from '../safety/proposer.js';
@@ -150,12 +152,24 @@ function handle(
     const text = 'send a ClientConnectRequest, {"type":11}, first and wait for the ClientConn';
     return fail(agent, out, connection.name, message.request, 'not-connected', text);
   }
-  if (awaitsReadHandler(agent, message) || awaitsTransport(agent, out, connection, message)) {
-    return wait(agent, out, connection, message);
-  }
+  if (awaitsPrerequisite(agent, out, connection, message)) return wait(agent, out, connection, message);
   if (term !== undefined) return onRequest(agent, out, term, connection, message);
   if (lacksLeader(agent)) return wait(agent, out, connection, message);
   redirectRequest(agent, out, connection, message);
+}
+
+/** Whether the message needs something that the node is still preparing. */
+function awaitsPrerequisite(
+  agent: ClientContext,
+  out: Outbox,
+  connection: Connection,
+  message: ClientConnectRequest | ClientRequest,
+): boolean {
+  return (
+    awaitsReadHandler(agent, message) ||
+    awaitsKeyTable(agent, out, message) ||
+    awaitsTransport(agent, out, connection, message)
+  );
 }
 
 /* --- connecting ----------------------------------------------------------------------------------------- */
@@ -283,11 +297,16 @@ function onRequest(
   message: ClientRequest,
 ): void {
   const { request } = message;
-  if (request.id !== NO_CLIENT && request.id !== connection.session) {
+  const id = isKeyedRequest(message) ? request.id : connection.session;
+  if (request.id !== NO_CLIENT && request.id !== id) {
     const text = `this connection is bound to session ${connection.session}, not to ${request.id}`;
     return fail(agent, out, connection.name, request, 'foreign-id', text);
   }
-  const own: Request = { id: connection.session, no: request.no, noset: false };
+  const own: Request = { id, no: request.no, noset: false };
+  if (lacksKeyTable(agent, message)) {
+    const text = `cannot enable idempotency keys: ${agent.clients.keys_refusal ?? ''}`;
+    return fail(agent, out, connection.name, own, 'change-refused', text);
+  }
   if (connection.outstanding > MAX_REQUESTS_PER_CLIENT) {
     return refuseTooManyRequests(agent, out, connection, own);
   }
@@ -316,7 +335,7 @@ function handleDuplicate(agent: ClientContext, out: Outbox, connection: Connecti
   const { id, no } = decree;
   const known = lookUpRequest(agent.learner.sessions, id, no);
   const in_progress = agent.clients.proposed.get(id)?.get(no);
-  if (known.kind === 'executed') respondToDuplicate(agent, out, connection.name, decree, known.entry);
+  if (known.kind === 'executed') respondToDuplicate(agent, out, connection.name, decree, known);
   else if (known.kind === 'forgotten') {
     const text = `request ${no} of session ${id} is too old to determine whether it was executed`;
     fail(agent, out, connection.name, requestOf(decree), 'session-expired', text);
@@ -443,8 +462,8 @@ export function releaseWaiting(agent: ClientContext, out: Outbox): void {
     for (let next = connection.waiting[0]; next !== undefined; next = connection.waiting[0]) {
       const { term } = agent.proposer;
       if (term !== undefined && hasExhaustedIds(term)) return; // the next term continues from here
-      if (lacksNumbers(agent, next.message) || awaitsReadHandler(agent, next.message)) break;
-      if (awaitsTransport(agent, out, connection, next.message)) break;
+      if (lacksNumbers(agent, next.message) || awaitsPrerequisite(agent, out, connection, next.message))
+        break;
       connection.waiting.shift();
       handle(agent, out, connection, next.message);
     }
@@ -459,6 +478,15 @@ export function onTransportStatus(agent: ClientContext, out: Outbox, refusal: st
   transport.result = { refusal };
   releaseWaiting(agent, out);
   transport.result = undefined;
+}
+
+/** The log cannot get the format of keyed requests now: fails those that wait for it. */
+export function onKeysRefused(agent: ClientContext, out: Outbox, reason: string): void {
+  const { clients } = agent;
+  clients.has_requested_keys = false;
+  clients.keys_refusal = reason;
+  releaseWaiting(agent, out);
+  clients.keys_refusal = undefined;
 }
 
 /** Fails every message that waits for a leader, when none can be expected. */
@@ -531,6 +559,7 @@ function whyUnproposed(
   if (awaitsReadHandler(agent, message)) {
     return ['overloaded', 'the application did not become available for the read'];
   }
+  if (lacksKeyTable(agent, message)) return ['overloaded', 'the leader could not enable idempotency keys'];
   return ['overloaded', 'no TCP transport for large values to a majority was established'];
 }
 
@@ -579,6 +608,7 @@ export function dropRequests(agent: ClientContext, out: Outbox): void {
   }
   clients.system_entries.length = 0;
   clients.transport.requested = false;
+  clients.has_requested_keys &&= false;
   clients.proposed.clear();
   clients.bound.clear();
   for (const connection of clients.connections.values()) {

@@ -3,6 +3,7 @@ import type { AgentState } from '../state/state.js';
 import { MAX_LARGE_VALUE_COST, MAX_VALUE_COST } from '../types/limits.js';
 import type { Decree } from '../types/decree.js';
 import { fitsDatagram, fitsLog } from '../types/value.js';
+import { isKeyedRequest, lacksKeyTable } from './keyed-requests.js';
 import { servesReads } from './reads.js';
 import { lookUpRequest } from '../collections/sessions.js';
 import type { Connection } from '../state/clients-state.js';
@@ -32,7 +33,10 @@ export function awaitsTransport(
   // A read is not sent to other agents.
   if (message.read === true && servesReads(agent)) return false;
   // Neither is a duplicate: it gets the original response, possibly after its entry is loaded.
-  if (lookUpRequest(agent.learner.sessions, session, message.request.no).kind !== 'new') return false;
+  const id = isKeyedRequest(message) ? message.request.id : session;
+  if (lookUpRequest(agent.learner.sessions, id, message.request.no).kind !== 'new') return false;
+  // Nor is a keyed request that is about to be refused.
+  if (lacksKeyTable(agent, message)) return false;
   if (!transport.requested) out.push({ type: 'open-transport' });
   transport.requested = true;
   return true;

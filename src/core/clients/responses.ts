@@ -12,7 +12,7 @@ import {
   type AppliedEntry,
 } from '../safety/learner.js';
 import { MAX_REQUESTS_PER_CLIENT } from '../types/limits.js';
-import { MessageType, type ClientRequest } from '../types/message.js';
+import { isKeyId, MessageType, type ClientRequest } from '../types/message.js';
 import { fail, settle, startTicking, TICKS_PER_TIMEOUT } from './connections.js';
 import { unusedNumber } from './numbers.js';
 import type { Outbox } from '../state/outbox.js';
@@ -21,6 +21,8 @@ import { echoes, hasOpenChange } from '../state/versions.js';
 import type { Connection } from '../state/clients-state.js';
 import type { Waiter } from '../state/responses-state.js';
 import { textOf, type Value } from '../types/value.js';
+import { hasDigest } from '../types/value-digest.js';
+import type { RequestLookup } from '../collections/sessions.js';
 import type { Snapshot } from '../types/snapshot.js';
 
 type ResponseContext = AgentState;
@@ -97,13 +99,18 @@ export function respondToDuplicate(
   out: Outbox,
   connection: ConnectionId,
   requested: Decree,
-  entry: Entry,
+  { entry, value_digest }: RequestLookup & { readonly kind: 'executed' },
 ): void {
   // A skipped entry had no effect, whichever value the request carries.
   if (isMarkedSkipped(agent.learner, entry)) {
     return failSkipped(agent, out, connection, requestOf(requested), entry);
   }
-  if (isCompacted(agent, entry)) return respondFromCache(agent, out, connection, requestOf(requested), entry);
+  if (isCompacted(agent, entry)) {
+    // Only a keyed request has a digest.
+    const is_reused = value_digest !== undefined && !hasDigest(requested.value, value_digest);
+    if (is_reused) return refuseReused(agent, out, connection, requested, entry);
+    return respondFromCache(agent, out, connection, requestOf(requested), entry);
+  }
   if (mustBeLoaded(agent, entry)) {
     const value = textOf(requested.value);
     return load(out, entry, connection, {
@@ -210,9 +217,10 @@ function refuseReused(
   entry: Entry,
 ): void {
   const { id, no } = requested;
-  const text =
-    `number ${no} of session ${id} was used for another value, at entry ${entry}, so this request had no effect; ` +
-    `continue from number ${unusedNumber(agent, id)}`;
+  const [subject, remedy] = isKeyId(id)
+    ? ['the idempotency key', 'use a new key for each request']
+    : [`number ${no} of session ${id}`, `continue from number ${unusedNumber(agent, id)}`];
+  const text = `${subject} was used for another value, at entry ${entry}, so this request had no effect; ${remedy}`;
   fail(agent, out, connection, requestOf(requested), 'number-reused', text, entry);
 }
 
@@ -271,7 +279,7 @@ export function onApplied(agent: ResponseContext, out: Outbox, folded: AppliedEn
         else respondFromEntry(agent, out, connection, decree, entry);
         break;
       case 'executed':
-        respondToDuplicate(agent, out, connection, requested, verdict.entry);
+        respondToDuplicate(agent, out, connection, requested, verdict);
         break;
       case 'forgotten':
       case 'no-op': {

@@ -1,4 +1,16 @@
 import { EntryMap } from './entry-map.js';
+import {
+  copyKeyTable,
+  countKeys,
+  findKey,
+  newKeyTable,
+  recordKey,
+  saveKeys,
+  type KeyTable,
+} from './key-table.js';
+import { KEYS_FORMAT } from '../types/configuration.js';
+import type { Decree } from '../types/decree.js';
+import { isKeyId } from '../types/message.js';
 import { MAX_NUMBERS_PER_SESSION, MAX_SESSIONS } from '../types/limits.js';
 import type { ClientId, Entry, RequestNumber } from '../types/ids.js';
 import type { SavedSession, Snapshot } from '../types/snapshot.js';
@@ -22,6 +34,8 @@ export interface SessionTable {
    * modified.
    */
   shared: number;
+  /** The keyed requests, which never affect a session or the floor. Absent until the log reaches KEYS_FORMAT. */
+  keys?: KeyTable;
 }
 
 /** Maps the request numbers of a session to their entries. */
@@ -38,12 +52,14 @@ export interface Session {
 
 /**
  * Result of a lookup. `new`: never executed. `executed`: executed at `entry`. `forgotten`: too old to
- * determine.
+ * determine. A keyed request is never `forgotten`: once its key is dropped, it is new again.
  */
 export type RequestLookup =
   | { readonly kind: 'new' }
-  | { readonly kind: 'executed'; readonly entry: Entry }
+  | { readonly kind: 'executed'; readonly entry: Entry; readonly value_digest?: number }
   | { readonly kind: 'forgotten' };
+
+type SavedTable = Pick<Snapshot, 'sessions' | 'floor' | 'keys'>;
 
 const NEW: RequestLookup = { kind: 'new' };
 const FORGOTTEN: RequestLookup = { kind: 'forgotten' };
@@ -53,24 +69,26 @@ export function newSessionTable(): SessionTable {
 }
 
 /** Captures the table for a snapshot. The result can be read later, because sessions are copied on write. */
-export function saveTable(table: SessionTable): Pick<Snapshot, 'sessions' | 'floor'> {
+export function saveTable(table: SessionTable): SavedTable {
   table.shared++;
   const known = [...table.sessions];
-  return { floor: table.floor, sessions: { [Symbol.iterator]: () => saved(known) } };
+  const keys = table.keys && { keys: saveKeys(table.keys) };
+  return { floor: table.floor, sessions: { [Symbol.iterator]: () => saved(known) }, ...keys };
 }
 
 /** Like `saveTable`, but returns a table, which must not be modified. */
 export function shareTable(table: SessionTable): SessionTable {
   table.shared++;
-  return { ...table, sessions: new Map(table.sessions) };
+  const keys = table.keys && { keys: copyKeyTable(table.keys) };
+  return { ...table, sessions: new Map(table.sessions), ...keys };
 }
 
 function* saved(known: readonly (readonly [ClientId, Session])[]): Generator<SavedSession, void> {
   for (const [id, { entries, floor }] of known) yield { id, floor, numbers: [...entries].flat() };
 }
 
-export function restoreTable({ sessions, floor }: Pick<Snapshot, 'sessions' | 'floor'>): SessionTable {
-  const table = { ...newSessionTable(), floor };
+export function restoreTable({ sessions, floor, keys }: SavedTable): SessionTable {
+  const table = { ...newSessionTable(), floor, ...(keys && { keys: newKeyTable(keys) }) };
   for (const saved of sessions) {
     const session = newSession(table);
     session.floor = saved.floor;
@@ -83,7 +101,21 @@ export function restoreTable({ sessions, floor }: Pick<Snapshot, 'sessions' | 'f
   return table;
 }
 
+/** Call when the log has reached `format`. */
+export function applyFormat(table: SessionTable, format: number): void {
+  if (format >= KEYS_FORMAT) table.keys ??= newKeyTable();
+}
+
+/** Whether the log has executed a request of a client. */
+export function hasRequests({ sessions, keys }: SessionTable): boolean {
+  return sessions.size > 0 || (keys !== undefined && countKeys(keys) > 0);
+}
+
 export function lookUpRequest(table: SessionTable, id: ClientId, no: RequestNumber): RequestLookup {
+  if (table.keys !== undefined && isKeyId(id)) {
+    const key = findKey(table.keys, { id, no });
+    return key === undefined ? NEW : { kind: 'executed', entry: key.entry, value_digest: key.value_digest };
+  }
   const session = table.sessions.get(id);
   if (session === undefined) return id <= table.floor ? FORGOTTEN : NEW;
   const entry = session.entries.get(no);
@@ -103,6 +135,15 @@ export function isForgotten(table: SessionTable, id: ClientId): boolean {
 }
 
 /** Applies one chosen client entry. Only a `new` request is executed and changes the table. */
+export function applyDecree(table: SessionTable, decree: Decree, entry: Entry): RequestLookup {
+  const { id, no } = decree;
+  if (table.keys === undefined || !isKeyId(id)) return applyRequest(table, id, no, entry);
+  const known = lookUpRequest(table, id, no);
+  if (known.kind === 'new') recordKey(table.keys, decree, entry);
+  return known;
+}
+
+/** Like `applyDecree`, for a request of a session. */
 export function applyRequest(
   table: SessionTable,
   id: ClientId,

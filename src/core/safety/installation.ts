@@ -4,7 +4,7 @@
  * entry.
  */
 import { forget } from '../collections/acceptances.js';
-import { restoreTable, saveTable } from '../collections/sessions.js';
+import { applyFormat, restoreTable, saveTable } from '../collections/sessions.js';
 import { assertInvariant } from '../state/invariants.js';
 import type { AgentState } from '../state/state.js';
 import { DIRECTORY_FORMAT, type Configuration } from '../types/configuration.js';
@@ -64,6 +64,7 @@ export function install(agent: Pick<AgentState, 'learner' | 'acceptor'>, snapsho
   if (format >= DIRECTORY_FORMAT && format > learner.configuration.format) {
     learner.configuration = { ...learner.configuration, format };
   }
+  applyFormat(learner.sessions, format);
   // The snapshots of early releases omit the version.
   learner.active_version = snapshot.active_version ?? learner.active_version;
   learner.skips = snapshot.skips ?? learner.skips;

@@ -20,7 +20,7 @@ import { RETAINED_ENTRIES, RETAINED_VALUE_LENGTH, WITNESS_RETAINED_VALUE_LENGTH 
 import { systemEntryOf } from '../types/system-entry.js';
 import type { Outbox } from '../state/outbox.js';
 import { outranks } from '../types/round.js';
-import { applyRequest, type RequestLookup } from '../collections/sessions.js';
+import { applyDecree, applyFormat, type RequestLookup } from '../collections/sessions.js';
 import type { AgentState } from '../state/state.js';
 import type { LearnerState, CommitNotification } from '../state/learner-state.js';
 import { arm } from '../types/tiebreaker.js';
@@ -123,7 +123,7 @@ export function advance(learner: LearnerState): AppliedEntry[] {
 function applyEntry(learner: LearnerState, entry: Entry, decree: Decree): AppliedEntry['verdict'] {
   const verdict = isNoOp(decree)
     ? ({ kind: 'no-op' } as const)
-    : applyRequest(learner.sessions, decree.id, decree.no, entry);
+    : applyDecree(learner.sessions, decree, entry);
   if (verdict.kind !== 'new') {
     learner.skipped.add(entry);
     applyConfiguration(learner, entry, decree);
@@ -172,6 +172,7 @@ function applyConfiguration(learner: LearnerState, entry: Entry, decree: Decree)
   if (format >= DIRECTORY_FORMAT && format > learner.configuration.format) {
     learner.configuration = { ...learner.configuration, format };
   }
+  applyFormat(learner.sessions, format);
 }
 
 /**

@@ -25,6 +25,10 @@ export interface ClientsState {
   readonly reads: ReadsState;
   /** State of the large-value transport. */
   readonly transport: LargeTransportState;
+  /** Whether `enable-keys` was emitted in this term and has not been refused. */
+  has_requested_keys?: boolean;
+  /** The reason of a `keys-refused` event. Set only while that is handled, because it may be outdated afterwards. */
+  keys_refusal?: string | undefined;
   /** Whether requests wait only briefly for the application (`fair-queue.ts`). It lasts until the queues are empty. */
   is_overloaded?: boolean;
   /** The consecutive ticks at which more connections were queued than the application's window has places. */

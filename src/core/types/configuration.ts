@@ -61,7 +61,18 @@ export const ATTACHMENTS_FORMAT = 5;
 /** The format that adds the owners of replicated files. */
 export const OWNERS_FORMAT = 6;
 
-export const NEWEST_FORMAT = OWNERS_FORMAT;
+/** The format that adds keyed requests. The log of a `--keep` cluster never reaches it. */
+export const KEYS_FORMAT = 7;
+
+export const NEWEST_FORMAT = KEYS_FORMAT;
+
+/**
+ * Whether the values of a log in this format may name attachments. The log of an application skips these
+ * formats, and any of its values may look like such a name.
+ */
+export function allowsAttachments(format: number): boolean {
+  return format === ATTACHMENTS_FORMAT || format === OWNERS_FORMAT;
+}
 
 export function decreeOfConfiguration({ no, list, skip, ...configuration }: ConfigurationEntry): Decree {
   const members = list && { next: list.next, members: list.members.map(writeMember) };

@@ -59,6 +59,8 @@ export type Effect =
    * refused.
    */
   | { readonly type: 'open-transport' }
+  /** Log the format that allows keyed requests, or dispatch `keys-refused`. */
+  | { readonly type: 'enable-keys' }
   /**
    * Every entry below `committed` is chosen, known locally and applied. Applications and log readers may
    * receive it.

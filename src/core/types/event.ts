@@ -88,6 +88,8 @@ export type Event =
    * rejected.
    */
   | { readonly type: 'large-value-transport'; readonly refusal: string | undefined }
+  /** The response to `enable-keys` if the log cannot get the format of keyed requests now. */
+  | { readonly type: 'keys-refused'; readonly reason: string }
   /** The node needs a leadership check without a read, to prove that its commit index is current. */
   | { readonly type: 'check-leadership' }
   /** A follower needs a read index without a read; see `ReadsState.first_index`. */

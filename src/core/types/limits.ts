@@ -48,6 +48,12 @@ export const MAX_SESSIONS = 4096;
  */
 export const MAX_NUMBERS_PER_SESSION = 256;
 
+/** The keyed requests whose keys are retained at least (spec.md, "Keyed requests"). They take about 20 MB. */
+export const RETAINED_KEYS = 100_000;
+
+/** Keys are dropped in generations of this size. A copy of the table copies one generation. */
+export const KEYS_PER_GENERATION = 4_000;
+
 /** Rounds stay below this, so that a session id, round × 2^16 + k, is a safe integer. */
 export const MAX_ROUND = 2 ** 37;
 

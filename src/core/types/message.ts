@@ -730,3 +730,8 @@ export function roundOfClientId(id: ClientId): Round {
 
 /** Session ids that one round can issue: k runs from 1 to one less than this. */
 export const CLIENT_IDS_PER_ROUND = 2 ** 16;
+
+/** Whether this is the id of a keyed request (spec.md, "Keyed requests"). No leader issues it as a session. */
+export function isKeyId(id: number): boolean {
+  return id > 0 && id % CLIENT_IDS_PER_ROUND === 0;
+}

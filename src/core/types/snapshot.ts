@@ -28,6 +28,8 @@ export interface Snapshot {
   /** The exactly-once table: its sessions, least recently used first, and its floor. */
   readonly sessions: Iterable<SavedSession>;
   readonly floor: number;
+  /** The retained keyed requests in log order. Absent before KEYS_FORMAT. */
+  readonly keys?: Iterable<SavedKey>;
   /** The responses to entries below `entry` that were still cached. */
   readonly answers: Iterable<CachedResponse>;
 }
@@ -37,6 +39,15 @@ export interface Snapshot {
  * scheduled, if any.
  */
 export type CachedResponse = readonly [entry: Entry, answer: Value | undefined, actions_digest?: number];
+
+/** An executed keyed request. */
+export interface SavedKey {
+  /** `ID:NO`. */
+  readonly name: string;
+  readonly entry: Entry;
+  /** Distinguishes a retry from another value after the entry is compacted. */
+  readonly value_digest: number;
+}
 
 export interface SavedSession {
   readonly id: ClientId;

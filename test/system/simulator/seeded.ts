@@ -12,6 +12,7 @@ import { simulate, type RunResult } from './simulation.js';
 import type { Plan } from './world/plan.js';
 import { generateAttachmentsPlan } from './generate-attachments.js';
 import { generateUpgradePlan } from './generate-upgrades.js';
+import { generateKeysPlan } from './generate-keys.js';
 import { generateLinksPlan } from './generate-links.js';
 import { generatePairPlan } from './generate-pair.js';
 import { generateDatabasePlan } from './generate-databases.js';
@@ -26,6 +27,7 @@ interface Options {
   readonly tokens?: boolean;
   readonly audits?: boolean;
   readonly links?: boolean;
+  readonly keys?: boolean;
   readonly trace?: boolean;
   readonly plan?: string;
   readonly store?: string;
@@ -111,8 +113,9 @@ async function explain(result: RunResult, options: Options): Promise<Plan> {
 
 function planOf(
   seed: number,
-  { pair, attachments, upgrades, databases, links, tokens, audits }: Options,
+  { pair, attachments, upgrades, databases, links, tokens, audits, keys }: Options,
 ): Plan {
+  if (keys === true) return generateKeysPlan(seed);
   if (audits === true) return generateAuditPlan(seed);
   if (tokens === true) return generateTokenPlan(seed);
   if (links === true) return generateLinksPlan(seed);
@@ -160,8 +163,8 @@ async function run(options: Options, seeds: SeedRun): Promise<void> {
     if (failure !== undefined) seeds.failures.push(`${options.plan}: ${failure}`);
   }
   printStatistics(results, counters, performance.now() - began_ms);
-  const { pair, attachments, upgrades, databases, links, tokens, audits } = options;
-  if ((pair ?? attachments ?? upgrades ?? databases ?? links ?? tokens ?? audits) === true) return;
+  const { pair, attachments, upgrades, databases, links, tokens, audits, keys } = options;
+  if ((keys ?? pair ?? attachments ?? upgrades ?? databases ?? links ?? tokens ?? audits) === true) return;
   seeds.failures.push(...unseen(counters, results.length).map((name) => `never seen: ${name}`));
 }
 
@@ -169,6 +172,7 @@ export const test: SeededTest<Options> = {
   options: [
     new Option('--pair', 'simulate two machines with a tiebreaker or a witness'),
     new Option('--attachments', 'simulate a --keep cluster whose values name attachments'),
+    new Option('--keys', 'simulate requests with idempotency keys'),
     new Option('--upgrades', 'simulate stops and application upgrades of a healthy cluster'),
     new Option('--databases', 'simulate procedures with an application that has its own database'),
     new Option('--tokens', 'simulate an application that commits its database on request'),

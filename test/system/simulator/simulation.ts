@@ -6,7 +6,7 @@ import { Operator } from './operator.js';
 import { StepFault } from './step-fault.js';
 import { Alarms } from './checkers/alarms.js';
 import { Checker } from './checkers/checker.js';
-import { History } from './checkers/history.js';
+import { History, type Operation } from './checkers/history.js';
 import { LinksChecker, RESUME_LIMIT_MS, STEP_DOWN_LIMIT_MS } from './checkers/links.js';
 import { Node } from './node/node.js';
 import { writeInitialLog } from './initial-log.js';
@@ -15,6 +15,7 @@ import { SimulationFailure } from './report/failure.js';
 import { Trace } from './report/trace.js';
 import { Client } from './clients/client.js';
 import { Intruder } from './clients/intruder.js';
+import { KeyedClient } from './clients/keyed-client.js';
 import { Reader } from './clients/reader.js';
 import { Watcher } from './clients/watcher.js';
 import { FIRST_CLIENT_HOST, Network } from './world/network.js';
@@ -88,7 +89,7 @@ class Simulation {
   readonly #clients: readonly Client[];
   readonly #history: History;
   readonly #intruder: Intruder;
-  readonly #readers: readonly (Reader | Watcher)[];
+  readonly #readers: readonly (Reader | Watcher | KeyedClient)[];
   readonly #nemesis: Nemesis;
   readonly #operator: Operator;
   #healed_ms = 0;
@@ -142,8 +143,14 @@ class Simulation {
     this.#clients = Array.from({ length: plan.clients.count }, (_, i) => new Client(world, this.#history, i));
     this.#intruder = new Intruder(world, this.#history, FIRST_CLIENT_HOST + plan.clients.count);
     const first_reader = FIRST_CLIENT_HOST + plan.clients.count + 1;
-    const { readers = 0, watchers = 0 } = plan.clients;
+    const { readers = 0, watchers = 0, keyed = 0 } = plan.clients;
+    const first_keyed = first_reader + readers + watchers;
+    const keys: Operation[] = [];
     this.#readers = [
+      ...Array.from(
+        { length: keyed },
+        (_, i) => new KeyedClient(world, this.#history, keys, i, first_keyed + i),
+      ),
       ...Array.from({ length: readers }, (_, i) => new Reader(world, this.#history, i, first_reader + i)),
       ...Array.from(
         { length: watchers },

@@ -47,7 +47,7 @@ import {
 } from './switchover.js';
 import type { Peers } from '../../members/peers.js';
 import { randomBytes } from 'node:crypto';
-import { FIRST_FORMAT, OWNERS_FORMAT } from '../../../core/types/configuration.js';
+import { FIRST_FORMAT, KEYS_FORMAT, OWNERS_FORMAT } from '../../../core/types/configuration.js';
 import type { Driver } from '../../../driver/driver.js';
 import type { AttachmentStore } from '../../../snapshots/attachment-store.js';
 import { nextConfiguration } from '../../members/plan.js';
@@ -340,6 +340,9 @@ export class ReplicationPeers {
    * format.
    */
   raiseFormat(): string | undefined {
+    if (this.format === KEYS_FORMAT) {
+      return 'the log contains requests with idempotency keys, so it cannot replicate files; use a new cluster for --keep';
+    }
     if (this.format >= OWNERS_FORMAT) return undefined;
     const { state, peers, driver } = this.#options;
     const unsupported = peers.whyNotAll(OWNERS_FORMAT, (peer) => !peers.peerState(peer).is_present);

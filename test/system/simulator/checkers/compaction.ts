@@ -1,5 +1,6 @@
 import { sameDecree } from '../../../../src/core/types/decree.js';
 import type { JournalSummary, JournalRecord } from '../../../../src/core/types/record.js';
+import { saveKeys } from '../../../../src/core/collections/key-table.js';
 import type { SessionTable } from '../../../../src/core/collections/sessions.js';
 import { mustHold } from '../report/failure.js';
 import { LogModel } from './model.js';
@@ -115,7 +116,7 @@ export class Tables {
   constructor(private readonly chosen: ReadonlyMap<number, Chosen>) {}
 
   /** Compares a node's table with the one derived from the entries below `entry`. */
-  mustBe(node: number, entry: number, { sessions, floor }: SessionTable): void {
+  mustBe(node: number, entry: number, { sessions, floor, keys }: SessionTable): void {
     if (entry < this.#model.length) this.#model = new LogModel(true);
     while (this.#model.length < entry) {
       const next = this.chosen.get(this.#model.length);
@@ -133,5 +134,8 @@ export class Tables {
     ]);
     const is_same = JSON.stringify([floor, own]) === this.#model.table;
     mustHold(is_same, '8 once', () => `node ${node} has another session table at entry ${entry}`);
+    const own_keys = keys && Array.from(saveKeys(keys), (key) => [key.name, key.entry]);
+    const has_same_keys = JSON.stringify(own_keys) === JSON.stringify(this.#model.keys);
+    mustHold(has_same_keys, '8 once', () => `node ${node} has another key table at entry ${entry}`);
   }
 }

@@ -1,5 +1,7 @@
+import { configurationOf, KEYS_FORMAT } from '../../../../src/core/types/configuration.js';
 import { isNoOp, type Decree } from '../../../../src/core/types/decree.js';
 import { MAX_NUMBERS_PER_SESSION, MAX_SESSIONS } from '../../../../src/core/types/limits.js';
+import { isKeyId } from '../../../../src/core/types/message.js';
 import { textOf } from '../../../../src/core/types/value.js';
 import type { ApplicationEntry } from '../../../../tools/lab/generations.js';
 import { mustHold } from '../report/failure.js';
@@ -28,6 +30,8 @@ export class LogModel {
   readonly #executed = new Map<number, number[]>();
   /** Session ids up to this are no longer new. */
   #forgotten = 0;
+  /** The executed keyed requests as `[ID:NO, entry]`, once the log allows them. No run is long enough to drop one. */
+  keys: [string, number][] | undefined;
   readonly responses: ExpectedResponses;
   /** Absent if the application requests no alarms. */
   alarms: Alarms | undefined;
@@ -92,6 +96,7 @@ export class LogModel {
    * Applies the next entry. `app` is its version change or skip, if any. `time_ms` is its time, if known yet.
    */
   fold(decree: Decree, app: ApplicationEntry = {}, time_ms = 0): void {
+    if (configurationOf(decree)?.format === KEYS_FORMAT) this.keys ??= [];
     const fired = this.alarms?.fire(decree, time_ms);
     const executed = fired !== undefined || (!isNoOp(decree) && !this.#isRepeated(decree));
     const value = fired ?? textOf(decree.value);
@@ -121,6 +126,11 @@ export class LogModel {
   /** A number is new unless it was executed or is at or below its session's floor. */
   #isRepeated({ id, no }: Decree): boolean {
     if (this.#first.has(`${id}/${no}`)) return true;
+    if (isKeyId(id)) {
+      mustHold(this.keys !== undefined, '8 once', () => `key ${id}/${no} precedes the format that allows it`);
+      this.keys.push([`${id}:${no}`, this.length]);
+      return false;
+    }
     const known = this.#executed.get(id);
     if (known === undefined && id <= this.#forgotten) return true;
     const numbers = known ?? [];

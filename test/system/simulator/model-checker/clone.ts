@@ -1,6 +1,7 @@
 import type { LeadershipCheck } from '../../../../src/core/state/reads-state.js';
 import { EntryMap } from '../../../../src/core/collections/entry-map.js';
 import { ResponseCache } from '../../../../src/core/collections/response-cache.js';
+import { copyKeyTable } from '../../../../src/core/collections/key-table.js';
 import { newNumbers, type Session, type SessionTable } from '../../../../src/core/collections/sessions.js';
 import type { AgentState } from '../../../../src/core/state/state.js';
 import { newResponses } from '../../../../src/core/state/responses-state.js';
@@ -45,7 +46,7 @@ function cloneSessions(table: SessionTable): SessionTable {
   for (const [id, session] of table.sessions) {
     sessions.set(id, { ...session, entries: newNumbers(session.entries) });
   }
-  return { ...table, sessions };
+  return { ...table, sessions, ...(table.keys && { keys: copyKeyTable(table.keys) }) };
 }
 
 function cloneProposer(proposer: ProposerState): ProposerState {

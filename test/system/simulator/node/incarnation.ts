@@ -13,6 +13,7 @@ import type { JournalRecord } from '../../../../src/core/types/record.js';
 import type { Snapshot } from '../../../../src/core/types/snapshot.js';
 import type { AgentState } from '../../../../src/core/state/state.js';
 import { Driver, type DriverCallbacks } from '../../../../src/driver/driver.js';
+import { KeyEnabler } from '../../../../src/driver/key-enabler.js';
 import { LargeValueTransport } from '../../../../src/driver/large-value-transport.js';
 import { Watches } from '../../../../src/driver/watches.js';
 import type { LogFetch, SnapshotReceiver } from '../../../../src/driver/ports.js';
@@ -80,6 +81,7 @@ export class Incarnation implements Core {
   readonly #records: Records;
   readonly #connections: Connections;
   readonly #large_values: LargeValueTransport;
+  readonly #key_enabler: KeyEnabler;
   readonly #snapshots: ProcessSnapshots | undefined;
   readonly #attachments: ProcessAttachments | undefined;
   readonly #app: NodeApp;
@@ -136,6 +138,7 @@ export class Incarnation implements Core {
     });
     this.watches = this.#newWatches();
     this.#large_values = this.#newLargeValueTransport();
+    this.#key_enabler = this.#newKeyEnabler();
     const { spares, versions } = plan;
     if (spares !== undefined || versions !== undefined) {
       this.members = new ClusterMembers(
@@ -230,6 +233,22 @@ export class Incarnation implements Core {
     });
   }
 
+  #newKeyEnabler(): KeyEnabler {
+    const { machine } = this;
+    const { agents, drafts } = machine.world;
+    return new KeyEnabler({
+      state: this.state,
+      has_attachments: drafts !== undefined,
+      whyNotAll: () =>
+        machine.agents.length === agents.length && !this.#isMixed()
+          ? undefined
+          : 'not all members support keys',
+      newConfiguration: () => this.#newConfiguration(),
+      dispatch: (event) => this.driver.dispatch(event),
+      after: this.#ports.after,
+    });
+  }
+
   /** Whether a node is a basic member, which blocks newer features. */
   #isMixed(): boolean {
     const { older, counters } = this.#world;
@@ -268,6 +287,7 @@ export class Incarnation implements Core {
     this.#process.dead = true;
     this.driver.stop();
     this.#large_values.stop();
+    this.#key_enabler.stop();
     this.steady_time?.stop();
     this.members?.stop();
     this.#app.kill();
@@ -509,6 +529,7 @@ export class Incarnation implements Core {
           refusal: 'a basic member does not support large values',
         });
       },
+      onEnableKeys: () => this.#key_enabler.enable(),
       onInstalled: (snapshot) => this.#onInstalled(snapshot),
       onMembers: () => this.members?.onMembers(),
       onRemoved: () => this.machine.leave(),

@@ -199,6 +199,8 @@ export interface ClientPlan {
   readonly any_age?: boolean;
   /** Number of watchers. Default 0. */
   readonly watchers?: number;
+  /** Number of clients that send keyed requests. Default 0. */
+  readonly keyed?: number;
   readonly half_close: number;
   readonly long_values: boolean;
   /** Share of values that exceed a datagram. Default 0. */
