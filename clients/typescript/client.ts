@@ -16,7 +16,7 @@ import { formatServer, MessageType, parseServers, type Received, type ServerAddr
 import { ClusterInfo } from './cluster-info.js';
 import { FollowerReads } from './follower-reads.js';
 import type { ClientOptions, ReadOptions, RequestOptions, Session, WatchOptions } from './options.js';
-import { Caller, Pending, type Answer } from './pending.js';
+import { Caller, isKeyId, Pending, type Answer } from './pending.js';
 import { Throttle } from './throttle.js';
 import { Timer } from './timer.js';
 import { FailureDetector } from './failure-detector.js';
@@ -78,7 +78,7 @@ export class Client {
   #enqueued = 0;
   /** Requests that have no number yet. */
   readonly #waiting: Pending[] = [];
-  /** Requests by number. */
+  /** Requests by `Pending.slot`. */
   readonly #numbered = new Map<number, Pending>();
   /** Helper clients, each of which resolves an unknown outcome in an earlier session. */
   readonly #others = new Set<Client>();
@@ -194,12 +194,16 @@ export class Client {
     return this.askAgain(error.asked, options);
   }
 
-  /** Like `outcome`, for an id and number that the caller has stored. The value must be the original one. */
+  /**
+   * Like `outcome`, for an id and number that the caller has stored. The value must be the original one. It also
+   * sends a keyed request (spec.md, "Keyed requests"), for which a definite error applies only to this call.
+   */
   async askAgain(asked: Asked, options: RequestOptions = {}): Promise<Answer> {
     if (this.#closed) throw requestError('unknown', 'closed', 'the client was closed', asked);
     if (asked.entry !== undefined) return this.query(asked.entry, options);
     // A stored request may omit an empty value.
     if (!isText((asked as Partial<Asked>).value ?? '')) throw notText(asked.value);
+    if (this.#isKey(asked.id)) return this.#enqueue(keyedRequest(asked), options);
     if (this.#session?.id !== asked.id) return this.#askInItsSession(asked, options);
     const known = this.#numbered.get(asked.no);
     if (known !== undefined) return this.#join(known, options);
@@ -222,6 +226,10 @@ export class Client {
     this.#watches.close();
     this.#disconnect();
     this.#rejectAll('closed', 'the client was closed');
+  }
+
+  #isKey(id: number): boolean {
+    return id !== this.#session?.id && isKeyId(id);
   }
 
   #rejectAll(code: string, text: string): void {
@@ -301,6 +309,8 @@ export class Client {
         continue;
       }
       if (this.#session === undefined || !this.#mayNumber()) return;
+      // The responses to two requests with one key could not be told apart.
+      if (pending.key !== undefined && this.#numbered.has(pending.slot)) return;
       this.#waiting.shift();
       this.#number(pending, this.#session.no);
       this.#send(pending, connection);
@@ -321,11 +331,12 @@ export class Client {
 
   #number(pending: Pending, no: number): void {
     if (this.#session === undefined) return;
-    pending.id = this.#session.id;
-    pending.no = no;
-    pending.isOld = no < this.#session.no;
-    this.#session.no = Math.max(this.#session.no, no + 1);
-    this.#numbered.set(no, pending);
+    const { key } = pending;
+    pending.id = key?.id ?? this.#session.id;
+    pending.no = key?.no ?? no;
+    pending.isOld = key !== undefined || no < this.#session.no;
+    if (key === undefined) this.#session.no = Math.max(this.#session.no, no + 1);
+    this.#numbered.set(pending.slot, pending);
   }
 
   #send(pending: Pending, connection: Connection): void {
@@ -396,10 +407,18 @@ export class Client {
    * found.
    */
   #find(message: Received): Pending | undefined {
-    if (message.id > 0 && message.id !== this.#session?.id) return this.#findQuery(message);
-    const pending = this.#numbered.get(message.no);
+    const pending = this.#numberedAs(message);
     if (pending?.inFlight && (pending.entry === undefined) === !message.noset) return pending;
-    return message.noset ? this.#findQuery(message) : undefined;
+    return message.noset || this.#isForeign(message) ? this.#findQuery(message) : undefined;
+  }
+
+  #isForeign({ id }: Received): boolean {
+    return id > 0 && id !== this.#session?.id && !isKeyId(id);
+  }
+
+  #numberedAs(message: Received): Pending | undefined {
+    if (this.#isForeign(message)) return undefined;
+    return this.#numbered.get(this.#isKey(message.id) ? -message.no : message.no);
   }
 
   #findQuery(message: Received): Pending | undefined {
@@ -414,8 +433,8 @@ export class Client {
 
   #refused(message: Received): void {
     const { code, text } = parseErrorText(message.error);
-    const pending = message.no > 0 ? this.#numbered.get(message.no) : this.#onlyOneInFlight(code);
-    if (pending === undefined || (message.id > 0 && message.id !== this.#session?.id)) {
+    const pending = message.no > 0 ? this.#numberedAs(message) : this.#onlyOneInFlight(code);
+    if (pending === undefined || this.#isForeign(message)) {
       if (message.no === 0) this.#connectionRefused(code, text);
       return;
     }
@@ -479,7 +498,8 @@ export class Client {
     this.#retiring = false;
     const unsent: Pending[] = [];
     for (const pending of [...this.#numbered.values()]) {
-      if (pending.doubt && pending.entry === undefined) this.#reject(pending, 'unknown', code, text);
+      const is_lost = pending.doubt && pending.entry === undefined && pending.key === undefined;
+      if (is_lost) this.#reject(pending, 'unknown', code, text);
       else unsent.push(pending);
     }
     this.#numbered.clear();
@@ -489,7 +509,7 @@ export class Client {
 
   /** Requeues a request for the next session, ahead of all requests that were submitted after it. */
   #takeBack(pending: Pending): void {
-    this.#numbered.delete(pending.no);
+    this.#numbered.delete(pending.slot);
     pending.renumbered();
     const place = this.#waiting.findIndex(({ order }) => order > pending.order);
     this.#waiting.splice(place < 0 ? this.#waiting.length : place, 0, pending);
@@ -506,7 +526,7 @@ export class Client {
 
   #forget(pending: Pending): void {
     pending.stopTimers();
-    if (this.#numbered.get(pending.no) === pending) this.#numbered.delete(pending.no);
+    if (this.#numbered.get(pending.slot) === pending) this.#numbered.delete(pending.slot);
     const place = pending.no === 0 ? this.#waiting.indexOf(pending) : -1;
     if (place >= 0) this.#waiting.splice(place, 1);
   }
@@ -522,6 +542,8 @@ export class Client {
     caller.reject(pending.error(certainty, code, text));
     pending.callers.delete(caller);
     if (pending.callers.size > 0) return;
+    // Its late response would be taken for that of the next request with this key, whose value may differ.
+    if (pending.key !== undefined && pending.inFlight) this.#disconnect();
     this.#forget(pending);
     this.#settled();
   }
@@ -549,6 +571,12 @@ export class Client {
     if (this.#connection !== undefined) return QUEUED;
     return this.#finder.reason ?? { code: UNREACHABLE, text: 'no server responded' };
   }
+}
+
+function keyedRequest({ id, no, value }: Asked): Pending {
+  const pending = new Pending(value, undefined);
+  pending.key = { id, no };
+  return pending;
 }
 
 function first(requests: Map<number, Pending>, test: (pending: Pending) => boolean): Pending | undefined {

@@ -59,6 +59,11 @@ export class Caller {
   }
 }
 
+/** Whether this is the id of a keyed request (spec.md, "Keyed requests"). No node issues it as a session. */
+export function isKeyId(id: number): boolean {
+  return id > 0 && id % 2 ** 16 === 0;
+}
+
 /** The state of a request from submission to response. */
 export class Pending {
   readonly value: string;
@@ -66,6 +71,8 @@ export class Pending {
   readonly entry: number | undefined;
   /** A read changes nothing, so its outcome is never unknown and it can be retried in any session. */
   readonly read: boolean;
+  /** The id and number of a keyed request, which it has in every session. */
+  key: Pick<Asked, 'id' | 'no'> | undefined;
   /** The waiting callers. There are several if the outcome was requested while the request was pending. */
   readonly callers = new Set<Caller>();
   /** The position in submission order. */
@@ -91,6 +98,11 @@ export class Pending {
     this.value = value;
     this.entry = entry;
     this.read = read;
+  }
+
+  /** Its place among the numbered requests. That of a keyed request is negative, unlike those of the session. */
+  get slot(): number {
+    return this.key === undefined ? this.no : -this.key.no;
   }
 
   /** Whether the value is large. */
@@ -141,12 +153,12 @@ export class Pending {
     this.id = 0;
     this.no = 0;
     this.isOld = false;
-    this.doubt = false;
+    if (this.key === undefined) this.doubt = false;
   }
 
   /** The information needed to retry the request. */
   get asked(): Asked {
-    return { id: this.id, no: this.no, value: this.value, entry: this.entry };
+    return { id: this.id, no: this.no, ...this.key, value: this.value, entry: this.entry };
   }
 
   /** Creates the error for the callers. The failure of a read is never unknown. */

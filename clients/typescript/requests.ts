@@ -2,7 +2,7 @@ import { encodeLine, isLoggable, MAX_VALUE_COST, type Received } from './message
 
 /** The metadata of a value that is passed to an application. */
 export interface AppRequest {
-  /** The client's session id and request number. */
+  /** The client's session id and request number, or the hash of its idempotency key. */
   readonly id: number;
   readonly no: number;
   /** The log entry of the value. */
