@@ -109,6 +109,11 @@ export class Access {
     return this.agent === undefined ? (this.#token?.role ?? this.#config.anonymous) : 'operate';
   }
 
+  /** The name in the client's token. */
+  get token_name(): string | undefined {
+    return this.#token?.name;
+  }
+
   /** The key that signed the client's token or authenticated the agent. */
   get key_name(): string | undefined {
     return this.#token?.key_name ?? this.#agent_key;

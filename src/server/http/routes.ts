@@ -37,6 +37,8 @@ export type Routes = Readonly<Record<string, Route>>;
 export interface ClientAccess {
   /** Whether the request has a token that the node verifies. A node without a key verifies none. */
   readonly has_token: boolean;
+  /** Returns the name in that token. */
+  readonly credential: () => string | undefined;
   /** Returns the error response if the client lacks the role now, and undefined otherwise. */
   readonly refusalTo: (role: Role) => Answer | undefined;
 }

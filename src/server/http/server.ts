@@ -148,6 +148,7 @@ async function answerTo(
     return requests
       .answer(request, response, path, {
         has_token,
+        credential: () => check?.credentialOf(request),
         refusalTo: (role) => check?.refusalTo(request, role),
       })
       .catch((error: unknown) =>

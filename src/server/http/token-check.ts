@@ -60,6 +60,12 @@ export class TokenCheck {
     return undefined;
   }
 
+  /** The name in the token of a request that `refusalTo` has just authorized; undefined without a token. */
+  credentialOf({ socket, headers }: IncomingMessage): string | undefined {
+    const last = this.#verified.get(socket);
+    return last?.token === bearerToken(headers) ? last?.access.token_name : undefined;
+  }
+
   /** Returns the permissions of a token, or why it is invalid. */
   #accessWith(token: string | undefined, socket: Socket): Access | string {
     if (token === undefined) return new Access(this.#guard);

@@ -16,7 +16,8 @@ import { afterTimeout } from '../../../src/common/platform.js';
 import { MAX_PIPELINED } from '../../../src/server/http/pipelining.js';
 import { OpenStreams } from '../../../src/server/http/requests/open-streams.js';
 import { RequestHandler } from '../../../src/server/http/requests/handler.js';
-import type { Key, RequestForwarder } from '../../../src/server/http/requests/request-forwarder.js';
+import { MAX_KEY_LENGTH, type Key } from '../../../src/server/http/requests/idempotency-key.js';
+import type { RequestForwarder } from '../../../src/server/http/requests/request-forwarder.js';
 import { newAgent } from '../../../src/core/agent.js';
 import { DEFAULT_TIMES } from '../../../src/core/state/state.js';
 import { agentIndex } from '../../../src/core/types/ids.js';
@@ -234,6 +235,26 @@ describe('server: requests over HTTP', () => {
     expect(submitted).to.eql([value, [9, 1, value]]);
   });
 
+  it('hashes any other idempotency key, and repeats it in the response', async () => {
+    const uuid = '8e03978e-40d5-43e8-bc93-6894a57f9324';
+    const post = (given: string): Promise<HttpResult> =>
+      send('POST', '/requests', { body: 'v', headers: { 'idempotency-key': given } });
+    for (const given of [uuid, `"${uuid}"`]) {
+      const { json, headers } = await post(given);
+      expect([json['idempotency_key'], headers['idempotency-key']]).to.eql([uuid, uuid]);
+    }
+    // A later release must derive the same numbers.
+    expect(submitted).to.eql([0, 1].map(() => [211_412_946_583_552, 71_828_838_027_937, 'v']));
+    for (const given of ['9', '0:1', '9:0', '9:99999999999999999', '9:1:2', 'k'.repeat(MAX_KEY_LENGTH)]) {
+      expect((await post(given)).json['idempotency_key']).to.equal(given);
+    }
+    reply = (value) => {
+      throw new UnknownOutcomeError('timeout', 'why', { id: 65_536, no: 1, value });
+    };
+    const { status: code, json } = await post(uuid);
+    expect([code, json['idempotency_key']]).to.eql([504, uuid]);
+  });
+
   it('serves reads, sessions and the key-value routes', async () => {
     expect((await send('POST', '/reads', { body: 'v' })).json).to.eql({ value: '<v>', entry: 5 });
     expect((await send('GET', '/reads/a%20b/c')).json).to.eql({ value: '<a b/c>', entry: 5 });
@@ -421,10 +442,10 @@ describe('server: requests over HTTP', () => {
         expect((await send(method, path, sent)).status, JSON.stringify(sent).slice(0, 99)).to.equal(expected);
       }
     }
-    for (const given of ['mine', '9', '0:1', '9:0', '9:99999999999999999', '9:1:2']) {
+    for (const given of ['', '""', 'é', 'a\tb', 'k'.repeat(MAX_KEY_LENGTH + 1)]) {
       for (const [method, path] of WRITES) {
         const sent = { body: 'v', headers: { 'idempotency-key': given } };
-        expect((await send(method, path, sent)).json['error'], given).to.match(/SESSION:NUMBER/);
+        expect((await send(method, path, sent)).json['error'], given).to.match(/1 to 255 printable/);
       }
     }
     for (const method of ['GET', 'PUT']) {

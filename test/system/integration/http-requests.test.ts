@@ -113,7 +113,6 @@ describe('integration: requests over HTTP', function () {
     ]);
     const plain = (lines: string): string[] =>
       lines
-        .replaceAll(/"\d+:1"/g, '"SESSION:1"')
         .replaceAll(/"entry":\d+/g, '"entry":N')
         .split('\n')
         .filter((line) => line !== '' && !line.startsWith('$ '));

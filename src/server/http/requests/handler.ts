@@ -25,7 +25,8 @@ import { disconnectionOf } from './disconnection.js';
 import type { Right } from './node-credentials.js';
 import { eventStream, lastEntry, NO_EVENTS, wantsEvents, type WatchUpdate } from './events.js';
 import type { OpenStreams } from './open-streams.js';
-import type { Key, RequestForwarder } from './request-forwarder.js';
+import { readKey, type Key } from './idempotency-key.js';
+import type { RequestForwarder } from './request-forwarder.js';
 import { refused, statusOf, wantsText, write, type Answered, type Outcome, type Refused } from './outcome.js';
 import { whyUnsupported } from './unsupported.js';
 import { polled } from '../../../net/common/after-polling.js';
@@ -112,7 +113,7 @@ export class RequestHandler implements RequestRoutes {
     request: IncomingMessage,
     response: ServerResponse,
     path: string,
-    { has_token, refusalTo }: ClientAccess,
+    { has_token, credential, refusalTo }: ClientAccess,
   ): Promise<Answer> {
     const as_text = wantsText(request.headers.accept);
     const method = request.method === 'HEAD' ? 'GET' : (request.method ?? '');
@@ -138,8 +139,8 @@ export class RequestHandler implements RequestRoutes {
     const right: Right = refusalTo('write') === undefined ? 'write' : 'read';
     this.#open++;
     try {
-      const key = action.is_keyed && readKey(request.headers['idempotency-key']);
-      if (key === 'none') return write(NO_KEY, as_text);
+      const key = action.is_keyed && keyOf(request, credential);
+      if (key !== undefined && 'status' in key) return write(key, as_text);
       const since = watchedSince(request);
       const openStream = (): AbortSignal | string => this.#openStream(response);
       const isConnected = (): boolean => request.socket.readable;
@@ -204,19 +205,12 @@ function wrongMethod(method: string, actions: Readonly<Record<string, Action>>):
   return refused(405, 'wrong-method', `method ${method} is not allowed; use ${allow}`, { allow });
 }
 
-const NO_KEY = refused(
-  400,
-  'malformed',
-  'idempotency-key: expected SESSION:NUMBER, with a session from ' +
-    'POST /sessions and a number of your choice, starting at 1',
-);
-
-/** Parses an idempotency key. Quotes are allowed because some libraries add them. */
-function readKey(header: string | string[] | undefined): Key | undefined | 'none' {
-  if (header === undefined) return undefined;
-  const [, id = '', no = ''] = /^"?([1-9]\d{0,15}):([1-9]\d{0,15})"?$/.exec(String(header).trim()) ?? [];
-  const key = { id: Number(id), no: Number(no) };
-  return id !== '' && Number.isSafeInteger(key.id) && key.no < Number.MAX_SAFE_INTEGER ? key : 'none';
+function keyOf(
+  { headers }: IncomingMessage,
+  credential: ClientAccess['credential'],
+): Key | Refused | undefined {
+  const header = headers['idempotency-key'];
+  return header === undefined ? undefined : readKey(String(header), credential());
 }
 
 async function request(context: RequestContext): Promise<Outcome> {
@@ -368,7 +362,8 @@ async function log(
   if (!isConnected()) return ABANDONED;
   const send = () =>
     key === undefined ? forwarder.request(value, signal) : forwarder.requestOnce(key, value);
-  return outcomeOf(send, key === undefined ? 'write' : 'keyed');
+  const outcome = await outcomeOf(send, key === undefined ? 'write' : 'keyed');
+  return key?.text === undefined ? outcome : { ...outcome, key: key.text };
 }
 
 type Kind = 'read' | 'write' | 'keyed';

@@ -8,7 +8,7 @@ export interface Answered {
   readonly value: string;
   /** Absent if the request did not involve the log. */
   readonly entry?: number;
-  /** The idempotency key for a retry: `SESSION:NUMBER`. */
+  /** The idempotency key for a retry: the client's own, or `SESSION:NUMBER`. */
   readonly key?: string | undefined;
 }
 

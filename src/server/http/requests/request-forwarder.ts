@@ -2,8 +2,9 @@
  * Sends the requests of HTTP clients to the cluster. It uses the regular client library, which finds the
  * leader and retries (clients/README.md). It reaches this node's own client port in memory.
  *
- * The cluster executes a request once per session and request number. An idempotency key is such a pair, so a
- * retry with the same key is recognized at any node. Requests without a key use a session of this node.
+ * The cluster executes a request once per id and request number. An idempotency key maps to such a pair, so a
+ * retry with the same key is recognized at any node. Requests without a key use a session of this node. Those with
+ * a hashed key belong to no session, and share its connection.
  *
  * Invariants:
  *
@@ -16,15 +17,11 @@
 import type { Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import { formatAddress } from '../../../core/types/address.js';
+import { isKeyId } from '../../../core/types/message.js';
 import { clientLibrary } from './client-library.js';
+import type { Key } from './idempotency-key.js';
 import type { Right } from './node-credentials.js';
-import type { Answer, Client, WatchEvent, RequestError, Session } from 'paxosd/client';
-
-/** Identifies a request permanently by its session and request number (spec.md, "Sessions"). */
-export interface Key {
-  readonly id: number;
-  readonly no: number;
-}
+import type { Answer, Asked, Client, WatchEvent, RequestError, Session } from 'paxosd/client';
 
 /**
  * Sends requests to the cluster for HTTP clients. Methods reject with a `RequestError` of `paxosd/client`.
@@ -82,6 +79,9 @@ const TAKEN_OVER = 'session-taken-over';
  */
 const TAKEN_OVER_PAUSE_MS = 50;
 
+const OLD_LEADER =
+  'cannot enable idempotency keys: the leader runs an older release that does not support them; upgrade all members';
+
 /** A client with one session, and its reference count. */
 interface SharedClient {
   readonly client: Client;
@@ -132,6 +132,36 @@ export class ClusterForwarder implements RequestForwarder {
   }
 
   async requestOnce(key: Key, value: string): Promise<Answer> {
+    const { DefiniteError, isLoggable } = await clientLibrary();
+    const asked = { id: key.id, no: key.no, value };
+    if (!isLoggable(value)) {
+      throw new DefiniteError(
+        'value-too-large',
+        'the value exceeds the size limit after JSON escaping',
+        asked,
+      );
+    }
+    if (key.text !== undefined) return this.#requestKeyed(asked);
+    // The library would send it as a keyed request, which may be that of another credential.
+    if (isKeyId(key.id))
+      throw new DefiniteError('no-such-session', `no leader has issued the id ${key.id}`, asked);
+    return this.#requestInSession(key, value);
+  }
+
+  async #requestKeyed(asked: Asked): Promise<Answer> {
+    const shared = await this.#ownClient('write');
+    try {
+      return await this.#use(shared, ({ client }) => client.askAgain(asked));
+    } catch (error) {
+      const { code, certainty } = error as RequestError;
+      if (code !== 'foreign-id') throw error;
+      const { DefiniteError, UnknownOutcomeError } = await clientLibrary();
+      const Refusal = certainty === 'definite' ? DefiniteError : UnknownOutcomeError;
+      throw new Refusal('change-refused', OLD_LEADER, asked);
+    }
+  }
+
+  async #requestInSession(key: Key, value: string): Promise<Answer> {
     const until_ms = performance.now() + TIMEOUT_MS;
     for (;;) {
       const left_ms = Math.max(1, until_ms - performance.now());
@@ -181,18 +211,15 @@ export class ClusterForwarder implements RequestForwarder {
 
   async #requestAs({ id, no }: Key, value: string, timeout_ms: number): Promise<Answer> {
     const make = await this.#clientFactory('write');
-    const { DefiniteError, isLoggable } = await clientLibrary();
-    const refuse = (code: string, text: string): never => {
-      throw new DefiniteError(code, text, { id, no, value });
-    };
-    if (!isLoggable(value)) refuse('value-too-large', 'the value exceeds the size limit after JSON escaping');
+    const { DefiniteError } = await clientLibrary();
     const shared =
       [...this.#clients].find(({ client }) => client.session?.id === id) ?? make({ id, no: no + 1 });
     // Its request numbers are now shared with HTTP clients, so the node must stop assigning them.
     if (this.#own.get('write') === shared) this.#own.delete('write');
     return this.#use(shared, async ({ client, requested }) => {
       if ((requested.get(no) ?? value) !== value) {
-        refuse('number-reused', 'a request with this key and a different value is pending');
+        const text = 'a request with this key and a different value is pending';
+        throw new DefiniteError('number-reused', text, { id, no, value });
       }
       requested.set(no, value);
       try {

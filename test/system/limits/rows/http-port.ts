@@ -5,6 +5,9 @@ import type { Service } from '../service.js';
 
 const MAX_CONNECTIONS = 1024;
 const MAX_HEAD_BYTES = 16 * KIB;
+const RETAINED_KEYS = 100_000;
+const KEYS_PER_GENERATION = 4_000;
+const MAX_KEY_LENGTH = 255;
 
 /** The connections with which the runner polls the status, at most. */
 const OTHER_CONNECTIONS = 4;
@@ -36,6 +39,24 @@ function write(bytes: number): string {
   return httpRequest('/requests', [], 'x'.repeat(bytes));
 }
 
+function keyedWrite(n: number, value = 'x', length = MAX_KEY_LENGTH): string {
+  return httpRequest('/requests', [`idempotency-key: ${String(n).padStart(length, 'k')}`], value);
+}
+
+/** Writes with the keys from `first` to below `end`. */
+async function useKeys(service: Service, first: number, end: number): Promise<void> {
+  const per_connection = 100;
+  await times(Math.ceil((end - first) / per_connection), async (i) => {
+    const start = first + i * per_connection;
+    const length = Math.min(per_connection, end - start);
+    const connection = await service.http();
+    connection.socket.write(Array.from({ length }, (_, n) => keyedWrite(start + n)).join(''));
+    await connection.until('responses', () => connection.statuses.length === length);
+    expect(new Set(connection.statuses)).to.eql(new Set([200]));
+    connection.socket.destroy();
+  });
+}
+
 function streamRequest(i: number): string {
   return httpRequest(`/reads/${i}`, ['accept: text/event-stream']);
 }
@@ -62,6 +83,20 @@ export const HTTP_ROWS: readonly Row[] = [
       expect(await statusesOf(service, write(1), { connections })).to.eql([200]);
     },
     exceed: expectEviction,
+  },
+  {
+    name: 'HTTP port: idempotency keys',
+    limit: RETAINED_KEYS,
+    async reach(service, count) {
+      await useKeys(service, 0, 1);
+      await useKeys(service, 1, count);
+      expect(await statusesOf(service, keyedWrite(0, 'another value'))).to.eql([409]);
+    },
+    async exceed(service) {
+      expect(await statusesOf(service, keyedWrite(0, 'x', MAX_KEY_LENGTH + 1))).to.eql([400]);
+      await useKeys(service, RETAINED_KEYS, RETAINED_KEYS + KEYS_PER_GENERATION);
+      expect(await statusesOf(service, keyedWrite(0, 'another value'))).to.eql([200]);
+    },
   },
   {
     name: 'HTTP port: connections that request /metrics',
