@@ -462,8 +462,9 @@ export function releaseWaiting(agent: ClientContext, out: Outbox): void {
     for (let next = connection.waiting[0]; next !== undefined; next = connection.waiting[0]) {
       const { term } = agent.proposer;
       if (term !== undefined && hasExhaustedIds(term)) return; // the next term continues from here
-      if (lacksNumbers(agent, next.message) || awaitsPrerequisite(agent, out, connection, next.message))
+      if (lacksNumbers(agent, next.message) || awaitsPrerequisite(agent, out, connection, next.message)) {
         break;
+      }
       connection.waiting.shift();
       handle(agent, out, connection, next.message);
     }

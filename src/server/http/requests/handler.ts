@@ -139,7 +139,7 @@ export class RequestHandler implements RequestRoutes {
     const right: Right = refusalTo('write') === undefined ? 'write' : 'read';
     this.#open++;
     try {
-      const key = action.is_keyed && keyOf(request, credential);
+      const key = keyOf(action, request, credential);
       if (key !== undefined && 'status' in key) return write(key, as_text);
       const since = watchedSince(request);
       const openStream = (): AbortSignal | string => this.#openStream(response);
@@ -206,11 +206,12 @@ function wrongMethod(method: string, actions: Readonly<Record<string, Action>>):
 }
 
 function keyOf(
+  { is_keyed }: Action,
   { headers }: IncomingMessage,
   credential: ClientAccess['credential'],
 ): Key | Refused | undefined {
   const header = headers['idempotency-key'];
-  return header === undefined ? undefined : readKey(String(header), credential());
+  return header === undefined || is_keyed !== true ? undefined : readKey(String(header), credential());
 }
 
 async function request(context: RequestContext): Promise<Outcome> {

@@ -143,8 +143,9 @@ export class ClusterForwarder implements RequestForwarder {
     }
     if (key.text !== undefined) return this.#requestKeyed(asked);
     // The library would send it as a keyed request, which may be that of another credential.
-    if (isKeyId(key.id))
+    if (isKeyId(key.id)) {
       throw new DefiniteError('no-such-session', `no leader has issued the id ${key.id}`, asked);
+    }
     return this.#requestInSession(key, value);
   }
 
