@@ -5,7 +5,12 @@ import { describeError } from '../common/errors.js';
 import { pathExists } from '../common/file-io.js';
 import { formatAddress, type Address } from '../core/types/address.js';
 import { mayBegin } from '../core/types/app-version.js';
-import { CLUSTER_NAME_BYTES, configurationOf, formatAfterSnapshot } from '../core/types/configuration.js';
+import {
+  CLUSTER_NAME_BYTES,
+  configurationOf,
+  formatAfterSnapshot,
+  KEYS_FORMAT,
+} from '../core/types/configuration.js';
 import { NO_OP, type Decree } from '../core/types/decree.js';
 import {
   entry as entryOf,
@@ -66,7 +71,7 @@ export function recoverLog(sources: readonly RecoverySource[]): RecoveredLog {
   }
   const best = sources.reduce((a, b) => (a.state.learner.committed >= b.state.learner.committed ? a : b));
   const known = best.state.learner.committed;
-  const accepted = acceptedFrom(known, sources);
+  const accepted = withoutEarlyKeys(best, acceptedFrom(known, sources));
   const here: AgentIndex[] = [];
   const doubts: RecoveredLog['doubts'][number][] = [];
   for (const source of sources.filter(({ identity }) => identity.is_backup !== true)) {
@@ -142,6 +147,16 @@ function acceptedFrom(first: Entry, sources: readonly RecoverySource[]): Decree[
     found.push(chosen ?? latest ?? NO_OP);
   }
   return found;
+}
+
+/**
+ * Drops the keyed requests that no entry of their format precedes, which is possible if a majority of the
+ * directories is lost. Their ids would count as sessions, and evicting one would expire all later sessions.
+ */
+function withoutEarlyKeys({ state }: RecoverySource, accepted: readonly Decree[]): readonly Decree[] {
+  if (state.learner.sessions.keys !== undefined) return accepted;
+  const raised = accepted.findIndex((decree) => (configurationOf(decree)?.format ?? 0) >= KEYS_FORMAT);
+  return accepted.map((decree, i) => (isKeyId(decree.id) && (raised < 0 || i < raised) ? NO_OP : decree));
 }
 
 /**

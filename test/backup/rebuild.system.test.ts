@@ -9,13 +9,13 @@ import { NewDirectory } from '../../src/backup/new-directory.js';
 import { predecessorsOf, rebuild, recoverLog, type RecoveredLog } from '../../src/backup/rebuild.js';
 import { readRecoverySource, type RecoverySource } from '../../src/backup/recovery-source.js';
 import { install } from '../../src/core/safety/installation.js';
-import { decreeOfConfiguration } from '../../src/core/types/configuration.js';
+import { decreeOfConfiguration, KEYS_FORMAT } from '../../src/core/types/configuration.js';
 import { NO_OP } from '../../src/core/types/decree.js';
 import type { Address } from '../../src/core/types/address.js';
 import { agentIndex, entry, round, memberId } from '../../src/core/types/ids.js';
 import { firstMembers, type Member } from '../../src/core/types/membership.js';
 import { initialise, readIdentity } from '../../src/journal/identity.js';
-import { addresses, config, hello } from '../support/make.js';
+import { addresses, config, decree as decreeOf, hello } from '../support/make.js';
 import { OneAgent } from '../support/one-agent.js';
 import { urlOf } from '../support/project.js';
 
@@ -97,6 +97,18 @@ describe('recovery from a member that stopped after catching up', () => {
     const decree = { ...NO_OP, value: 'fetched' };
     recover(one.state, { verdict: 'learnt', entry: entry(1), decree, peer: agentIndex(1) });
     expect(recoverLog([one]).accepted.slice(1)).to.deep.equal([decree]);
+  });
+});
+
+describe('recovery of a keyed request', () => {
+  it('retains it only after the entry of its format', () => {
+    const one = source(0);
+    const keyed = decreeOf('keyed', 2 ** 40, 1);
+    const raise = decreeOfConfiguration({ no: 2, cluster: 'c', format: KEYS_FORMAT });
+    recover(one.state, { verdict: 'learnt', entry: entry(2), decree: keyed, peer: agentIndex(1) });
+    expect(recoverLog([one]).accepted.slice(1)).to.deep.equal([NO_OP, NO_OP]);
+    recover(one.state, { verdict: 'learnt', entry: entry(1), decree: raise, peer: agentIndex(1) });
+    expect(recoverLog([one]).accepted.slice(1)).to.deep.equal([raise, keyed]);
   });
 });
 
