@@ -195,5 +195,19 @@ describe('integration: idempotency keys', function () {
       const old = await runToEnd([process.execPath, old_script, 'journal', last.directory]);
       expect(old.stderr).to.include('it has format 7');
     });
+
+    it('make the old release refuse the continuous backup', async () => {
+      const all = await cluster({ nodes: 1, ...OPTIONS, starting: [] });
+      const node = all.nodes[0]!;
+      const url = pathToFileURL(join(all.directory, 'store')).href;
+      await node.start('--backup-to', url, '--backup-unencrypted');
+      await caughtUp(node);
+      await post(node, 'a', randomUUID());
+      await caughtUp(node);
+      const { name, directory } = await all.another();
+      const restore = ['restore', url, '--listen', name, '--data-dir', directory];
+      const old = await runToEnd([process.execPath, await releasedScript('1.1.0'), ...restore]);
+      expect(old.stderr).to.include('format 4');
+    });
   });
 });
