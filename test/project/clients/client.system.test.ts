@@ -102,6 +102,8 @@ describe('decoding a line from a node', () => {
     outcome: '',
     answer: '',
     commit: '',
+    origin: '',
+    activation: '',
   };
 
   it('fills in omitted zero values', () => {
