@@ -21,11 +21,13 @@ const WEIGHT = 1 / 4;
  * expected number before it starts the next group.
  */
 export class Batching {
-  /** The clients with requests in the group in flight, and in the last chosen group. */
-  #in_flight = new Set<ClientId>();
-  #answered = new Set<ClientId>();
+  /** The number of each client's requests in the group in flight. The HTTP server is one client with many. */
+  #in_flight = new Map<ClientId, number>();
+  /** The same for the last chosen group, less the requests that have been followed by another. */
+  #answered = new Map<ClientId, number>();
   #requests = 0;
-  /** How many clients of the last chosen group have returned. */
+  /** The requests of the last chosen group, and how many of them have been followed by another. */
+  #expected = 0;
   #returned = 0;
   /** Moving average of the share of clients that return. */
   #share = 0;
@@ -33,30 +35,25 @@ export class Batching {
 
   /** A request has arrived and waits for the next group. */
   onArrival(client: ClientId, now_ms: number): void {
-    if (
-      this.#answered.size > 0 &&
-      now_ms - this.#chosen_ms < MAX_GATHER_MS &&
-      this.#answered.delete(client)
-    ) {
-      this.#returned++;
-    }
+    if (this.#returned === this.#expected || now_ms - this.#chosen_ms >= MAX_GATHER_MS) return;
+    const left = this.#answered.get(client) ?? 0;
+    if (left === 0) return;
+    this.#answered.set(client, left - 1);
+    this.#returned++;
   }
 
   /** A request is sent with the group that is now in flight. */
   onSent(client: ClientId): void {
     this.#requests++;
-    if (this.#requests <= MAX_GATHERED) this.#in_flight.add(client);
+    if (this.#requests <= MAX_GATHERED) this.#in_flight.set(client, (this.#in_flight.get(client) ?? 0) + 1);
   }
 
   /** The group in flight is chosen, and its clients are getting their responses. */
   chosen(now_ms: number): void {
-    const expected = this.#returned + this.#answered.size;
-    if (expected > 0) this.#share += (this.#returned / expected - this.#share) * WEIGHT;
-    const watched = this.#answered;
-    watched.clear();
-    this.#answered = this.#requests <= MAX_GATHERED ? this.#in_flight : watched;
-    this.#in_flight = this.#answered === watched ? this.#in_flight : watched;
+    if (this.#expected > 0) this.#share += (this.#returned / this.#expected - this.#share) * WEIGHT;
+    [this.#answered, this.#in_flight] = [this.#in_flight, this.#answered];
     this.#in_flight.clear();
+    this.#expected = this.#requests <= MAX_GATHERED ? this.#requests : 0;
     this.#requests = 0;
     this.#returned = 0;
     this.#chosen_ms = now_ms;
@@ -64,7 +61,7 @@ export class Batching {
 
   /** How long the next group should wait for more requests; 0 to start it now. */
   wait_ms(now_ms: number): number {
-    const wanted = Math.round(this.#share * (this.#returned + this.#answered.size));
+    const wanted = Math.round(this.#share * this.#expected);
     if (this.#returned >= wanted) return 0;
     return Math.max(0, this.#chosen_ms + MAX_GATHER_MS - now_ms);
   }

@@ -43,6 +43,18 @@ describe('driver, batching of client requests', () => {
     expect(batching.wait_ms(now_ms + 0.8)).to.equal(0);
   });
 
+  it('waits for each request of a client that has several, as the HTTP server does', () => {
+    const batching = new Batching();
+    const group = [1, 1, 1, 1];
+    const now_ms = warmUp(batching, group) + 10;
+    round(batching, group, now_ms);
+    for (const client of group) {
+      expect(batching.wait_ms(now_ms + 0.5)).to.be.above(0);
+      batching.onArrival(clientId(client), now_ms + 0.5);
+    }
+    expect(batching.wait_ms(now_ms + 0.5)).to.equal(0);
+  });
+
   it('waits only for the usual number of returning clients', () => {
     const batching = new Batching();
     const now_ms = warmUp(batching, clients(10), { absent: 4 }) + 10;
