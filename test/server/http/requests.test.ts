@@ -236,7 +236,7 @@ describe('server: requests over HTTP', () => {
   });
 
   it('hashes any other idempotency key, and repeats it in the response', async () => {
-    const uuid = '8e03978e-40d5-43e8-bc93-6894a57f9324';
+    const uuid = '654f1ebf-a9e5-4634-b8d4-0af6a433f10d';
     const post = (given: string): Promise<HttpResult> =>
       send('POST', '/requests', { body: 'v', headers: { 'idempotency-key': given } });
     for (const given of [uuid, `"${uuid}"`]) {
