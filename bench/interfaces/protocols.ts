@@ -31,6 +31,9 @@ export function* http(stage: Stage): Generator<Comparison, void> {
     const { credentials, http } = keyed;
     const with_key = stage.load({ protocol: 'paxosd-http', address: http.leader, credentials }, shape);
     yield { ...row, interface: 'HTTPS, with a key', own: with_key };
+    if (shape.reads) continue;
+    const idempotent = stage.load({ protocol: 'paxosd-http-idempotent', address: plain.http.leader }, shape);
+    yield { ...row, interface: 'HTTP, with `Idempotency-Key`', own: idempotent };
   }
 }
 

@@ -26,7 +26,12 @@ export interface Load {
 }
 
 /** Besides a system's main protocol, the generator has paxosd's Go library and the HTTP interfaces. */
-export type Protocol = System['protocol'] | 'paxosd-library' | 'paxosd-http' | 'etcd-http';
+export type Protocol =
+  | System['protocol']
+  | 'paxosd-library'
+  | 'paxosd-http'
+  | 'paxosd-http-idempotent'
+  | 'etcd-http';
 
 /** A line of the generator's output. */
 export interface Output {

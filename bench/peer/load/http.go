@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
@@ -27,6 +28,8 @@ type httpAPI struct {
 	exchangeFor func(job) exchange
 	// The lines of a watch's response that contain the expected text are its events.
 	watchOf func(key string) exchange
+	// Whether each request has a new Idempotency-Key.
+	isIdempotent bool
 }
 
 var paxosdAPI = httpAPI{
@@ -74,6 +77,12 @@ func openPaxosdHTTP(n node) (client, error) { return openHTTP(n, paxosdAPI) }
 
 func openEtcdHTTP(n node) (client, error) { return openHTTP(n, etcdAPI) }
 
+func openIdempotentHTTP(n node) (client, error) {
+	api := paxosdAPI
+	api.isIdempotent = true
+	return openHTTP(n, api)
+}
+
 var tokenLine = regexp.MustCompile(`(?m)^token (\S+)`)
 
 func openHTTP(n node, api httpAPI) (client, error) {
@@ -112,10 +121,17 @@ func (c *httpClient) send(request []byte) (*http.Response, error) {
 // run has one request in flight, because HTTP clients do not pipeline.
 func (c *httpClient) run(j job) ([]time.Duration, error) {
 	c.connection.SetDeadline(time.Now().Add(max(0, time.Until(j.end)) + requestTimeout))
-	e := c.exchangeFor(j)
+	e, firstKey := c.exchangeFor(j), rand.Text()
+	if c.isIdempotent {
+		e.headers += "Idempotency-Key: " + firstKey + "\r\n"
+	}
 	request, expected := c.encode(e), []byte(e.expected)
+	keyAt := bytes.Index(request, []byte(firstKey))
 	j.inFlight = 1
 	return closedLoop(j, func(context.Context) error {
+		if c.isIdempotent {
+			copy(request[keyAt:], rand.Text())
+		}
 		response, err := c.send(request)
 		if err != nil {
 			return err

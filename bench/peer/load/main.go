@@ -73,13 +73,14 @@ type node struct{ address, credentials string }
 func anyNode(int, string) bool { return true }
 
 var protocols = map[string]protocol{
-	"paxosd":         {paxosdLeads, openPaxosd},
-	"paxosd-library": {anyNode, openLibrary},
-	"paxosd-http":    {anyNode, openPaxosdHTTP},
-	"etcd":           {etcdLeads, openEtcd},
-	"etcd-http":      {anyNode, openEtcdHTTP},
-	"nats":           {natsLeads, openNats},
-	"zookeeper":      {zooKeeperLeads, openZooKeeper},
+	"paxosd":                 {paxosdLeads, openPaxosd},
+	"paxosd-library":         {anyNode, openLibrary},
+	"paxosd-http":            {anyNode, openPaxosdHTTP},
+	"paxosd-http-idempotent": {anyNode, openIdempotentHTTP},
+	"etcd":                   {etcdLeads, openEtcd},
+	"etcd-http":              {anyNode, openEtcdHTTP},
+	"nats":                   {natsLeads, openNats},
+	"zookeeper":              {zooKeeperLeads, openZooKeeper},
 }
 
 const (
