@@ -45,6 +45,37 @@ for (const [how, scanner] of [
   });
 }
 
+describe('the two scanners', () => {
+  const fast = new StringScanner();
+  const slow = new StringScanner(null);
+  const expectAgreement = (bytes: Buffer): void => {
+    expect(fast.scan(bytes, 0, bytes.length), bytes.toString('hex')).to.eql(
+      slow.scan(bytes, 0, bytes.length),
+    );
+  };
+
+  it('agree on every byte, alone and after backslashes, at every position of a block', () => {
+    for (let byte = 0; byte < 256; byte++) {
+      for (let at = 0; at < 17; at++) {
+        for (const before of ['', '\\', '\\\\', '\\\\\\']) {
+          const start = Buffer.from('x'.repeat(at) + before);
+          expectAgreement(Buffer.concat([start, Buffer.of(byte), Buffer.alloc(40, 'y')]));
+        }
+      }
+    }
+  });
+
+  it('agree on dense runs of escapes', async () => {
+    const piece = fc.constantFrom('\\\\', '\\\\', '\\"', '\\n', 'n', '/', '<', 'é', '😀');
+    await fc.assert(
+      fc.property(fc.array(piece, { maxLength: 80, size: 'max' }), stop, (pieces, end) => {
+        expectAgreement(Buffer.from(pieces.join('') + end + pieces.join('')));
+      }),
+      { numRuns: 3_000 },
+    );
+  });
+});
+
 describe('the cost of long strings', () => {
   it('equals the cost computed byte by byte', async () => {
     await fc.assert(
