@@ -9,6 +9,7 @@ import { readLimitedFileSync } from '../common/limited-file.js';
 const MAX_FILE_BYTES = 256 * 1024;
 
 const QUOTED = String.raw`'([^']*)'?|"((?:\\[^]|[^"\\])*)"?`;
+const QUOTED_PART = new RegExp(String.raw`[ \t]*(?:${QUOTED})`, 'g');
 
 /** A comment, or a name with the quoted parts and the rest of its value, or any other line. */
 const LINE = new RegExp(
@@ -16,24 +17,35 @@ const LINE = new RegExp(
   'g',
 );
 
+const NAME = /^[A-Za-z_]\w*[ \t]*$/;
+const ESCAPE_IN_QUOTES = /\\(?:\n|(["\\`$]))/g;
+
+/** Blanks that are not trailing match as a whole, because a new attempt at each of them would take quadratic time. */
+const ESCAPE_OR_BLANKS = /\\(?:[\r\n]|([^]))|[ \t]+$|([ \t]+)/g;
+
 export function parseEnvironmentFile(text: string): Record<string, string> {
-  const variables = new Map<string, string>();
+  return Object.fromEntries(assignmentsIn(text));
+}
+
+function* assignmentsIn(text: string): Generator<[name: string, value: string]> {
   for (const { groups } of text.matchAll(LINE)) {
     const { name = '', quoted = '', rest = '' } = groups ?? {};
-    if (/^[A-Za-z_]\w*[ \t]*$/.test(name)) variables.set(name.trimEnd(), unquote(quoted) + unescape(rest));
+    if (NAME.test(name)) yield [name.trimEnd(), unquote(quoted) + unescape(rest)];
   }
-  return Object.fromEntries(variables);
 }
 
 function unquote(parts: string): string {
-  const inDouble = (text: string): string => text.replaceAll(/\\(?:\n|(["\\`$]))/g, '$1');
-  const matches = [...parts.matchAll(new RegExp(QUOTED, 'g'))];
-  return matches.map(([, single, double = '']) => single ?? inDouble(double)).join('');
+  if (parts === '') return '';
+  return parts.replaceAll(
+    QUOTED_PART,
+    (_part, single: string | undefined, double: string | undefined) =>
+      single ?? double?.replaceAll(ESCAPE_IN_QUOTES, '$1') ?? '',
+  );
 }
 
 /** Removes trailing blanks, unless they are escaped. */
 function unescape(text: string): string {
-  return text.replaceAll(/\\(?:[\r\n]|([^]))|[ \t]+$/g, '$1');
+  return text === '' ? '' : text.replaceAll(ESCAPE_OR_BLANKS, '$1$2');
 }
 
 /**
@@ -41,7 +53,7 @@ function unescape(text: string): string {
  * missing. No error quotes a file, because any value may be a secret.
  */
 export function readEnvironmentFiles(files: readonly string[]): Record<string, string> {
-  return Object.fromEntries(files.flatMap((file) => Object.entries(parseEnvironmentFile(textOf(file)))));
+  return Object.fromEntries(files.values().flatMap((file) => assignmentsIn(textOf(file))));
 }
 
 function textOf(file: string): string {

@@ -25,6 +25,13 @@ describe('an environment file', () => {
     }
   });
 
+  it('is parsed in linear time, even with a long run of blanks inside a value', () => {
+    const value = `a${' '.repeat(100_000)}b`;
+    const before = process.threadCpuUsage();
+    expect(parseEnvironmentFile(`A=${value} `)['A'] === value).to.equal(true);
+    expect(process.threadCpuUsage(before).user / 1000, 'the CPU time in ms').to.be.below(500);
+  });
+
   it('replaces the variables of an earlier one, and may be missing only if it is optional', () => {
     const [one, two, absent] = ['one', 'two', 'absent'].map((name) => join(directory(), name));
     writeFileSync(one!, 'A=1\nB=1\n');
