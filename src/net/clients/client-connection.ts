@@ -3,7 +3,8 @@
  *
  * Input is split into messages, which wait here until `AdmissionControl` calls `handleNext`. Each is then
  * decoded, admitted, authorized and passed to the handlers. Output is queued by `send`, and written once per
- * event loop tick, so that many responses share a system call.
+ * event loop tick, so that many responses share a system call. A burst of large responses is spread over several
+ * ticks (`DeferredOutput`).
  *
  *     open ── close ──► closing ── the socket closes ──► closed
  *
@@ -40,6 +41,7 @@ import type { Encoded, MessageWriter } from '../../wire/bytes/message-writer.js'
 import type { Access } from '../common/access.js';
 import { afterPolling } from '../common/after-polling.js';
 import type { AdmissionControl, InputSource } from './admission-control.js';
+import { DeferredOutput, leastBytesOf, type Output } from './deferred-output.js';
 import type { LargeMessageLimiter, LargeMessageSource } from './large-message-limiter.js';
 import { isLocal, remoteOf } from '../common/hosts.js';
 import { isTunnelRequest } from '../common/tunnel.js';
@@ -51,7 +53,7 @@ import type { Log } from '../../common/logging.js';
 import type { Batch } from '../common/batch.js';
 import type { WriteBuffer } from './write-buffer.js';
 import type { OutputBudget } from './output-budget.js';
-import type { ReadBudget } from './read-budget.js';
+import type { TickBudget } from './tick-budget.js';
 
 /** The messages that a client or an application may send. */
 export type ClientMessage = ClientRequest | ClientConnectRequest | ClientApp | AppResponse | Done;
@@ -107,7 +109,8 @@ export interface ConnectionContext {
   readonly allowed: ReadonlySet<MessageType>;
   readonly handlers: ConnectionHandlers;
   readonly budget: OutputBudget;
-  readonly read_budget: ReadBudget;
+  readonly read_budget: TickBudget;
+  readonly encode_budget: TickBudget;
   readonly admission: AdmissionControl<ClientConnection>;
   readonly large_messages: LargeMessageLimiter<ClientConnection>;
   /** False for a peer, and for an application, whose responses must be read in the same way in every replay. */
@@ -182,6 +185,7 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
   readonly #socket: Socket;
   readonly #input: MessageReader;
   readonly #context: ConnectionContext;
+  readonly #deferred: DeferredOutput;
   #state: 'open' | 'closing' | 'closed' = 'open';
   #admit: ConnectionContext['admit'];
   #pre_auth: PreAuthShare | undefined;
@@ -194,6 +198,7 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
   #pending: Encoded[] = [];
   /** A lower bound of one byte per character. `flush` determines the exact size. */
   #pending_bytes = 0;
+  /** Includes the lower bound of the deferred output. */
   #written_bytes = 0;
   /** A callback for the end of the tick is registered. */
   #awaits_end = false;
@@ -215,6 +220,11 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
     this.#active_ms = context.now_ms();
     context.budget.join();
     this.#input = new MessageReader({ max_line_bytes: context.limits.max_line_bytes }, context.request_slab);
+    this.#deferred = new DeferredOutput({
+      budget: context.encode_budget,
+      write: (output) => this.#writeDeferred(output),
+      onWritten: () => this.#endIfClosing(),
+    });
     this.#listen(context);
     this.#watchIdle(context.limits.idle_ms);
   }
@@ -269,6 +279,8 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
    * closing.
    */
   send(message: Message): boolean {
+    if (this.#state !== 'open') return false;
+    if (this.#mustDefer(message)) return this.#defer(message);
     const encoded = this.#context.writer.write(message);
     const least_bytes = 1 + encoded.length;
     if (!this.#hold(least_bytes)) return false;
@@ -284,11 +296,43 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
    * afterwards.
    */
   sendBytes(lines: Buffer): boolean {
+    if (!this.#deferred.is_empty) return this.#defer(lines);
     this.flush();
     if (!this.#hold(lines.length)) return false;
     this.#written_bytes += lines.length;
     this.#socket.write(lines, (error) => this.#written(lines.length, error));
     return this.writable;
+  }
+
+  /** Streams need no budget, because they pause while the connection is not `writable`. */
+  #mustDefer(message: Message): boolean {
+    if (!this.#deferred.is_empty) return true;
+    return message.type === MessageType.ClientResponse && !this.#deferred.admits(message);
+  }
+
+  #defer(output: Output): boolean {
+    this.flush();
+    const least_bytes = leastBytesOf(output);
+    if (!this.#hold(least_bytes)) return false;
+    this.#written_bytes += least_bytes;
+    this.#deferred.push(output);
+    return this.writable;
+  }
+
+  #writeDeferred(output: Output): void {
+    if (this.#socket.destroyed) return this.#deferred.clear();
+    const { writer, budget, write_buffer } = this.#context;
+    const lines = Buffer.isBuffer(output) ? output : write_buffer.lines([writer.write(output)]);
+    const further_bytes = lines.length - leastBytesOf(output);
+    budget.hold(further_bytes);
+    this.#written_bytes += further_bytes;
+    if (this.#is_over_limit) this.#cutSlowReader();
+    else this.#write(lines);
+  }
+
+  get #is_over_limit(): boolean {
+    const { limits, budget } = this.#context;
+    return this.buffered_bytes > limits.max_buffered_bytes || budget.exceededBy(this.buffered_bytes, 0);
   }
 
   /** Reserves output capacity. Returns false if the connection is closing or is closed as a slow reader. */
@@ -307,21 +351,23 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
   /** Writes queued output without waiting for the end of the tick. */
   flush(): void {
     if (this.#state !== 'open' || this.#pending.length === 0) return;
-    const { limits, budget, write_buffer } = this.#context;
+    const { budget, write_buffer } = this.#context;
     const lines = write_buffer.lines(this.#pending);
     const bytes = lines.length;
     if (bytes > this.#pending_bytes) {
       budget.hold(bytes - this.#pending_bytes);
       this.#pending_bytes = bytes;
-      const own_bytes = this.buffered_bytes;
-      if (own_bytes > limits.max_buffered_bytes || budget.exceededBy(own_bytes, 0)) {
-        return this.#cutSlowReader();
-      }
+      if (this.#is_over_limit) return this.#cutSlowReader();
     }
     this.#pending = [];
     this.#pending_bytes = 0;
     this.#written_bytes += bytes;
-    write_buffer.send(this.#socket, lines, (error) => this.#written(bytes, error));
+    this.#write(lines);
+  }
+
+  #write(lines: Buffer): void {
+    const bytes = lines.length;
+    this.#context.write_buffer.send(this.#socket, lines, (error) => this.#written(bytes, error));
     if (this.#socket.writableLength > 0) this.#output_began_ms ??= this.#context.now_ms();
   }
 
@@ -365,8 +411,12 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
     this.#dropInput();
     this.#socket.once('finish', () => this.#destroyAfter(LINGER_MS));
     this.#destroyAfter(FLUSH_TIMEOUT_MS);
-    this.#socket.end();
+    this.#endIfClosing();
     this.#socket.resume();
+  }
+
+  #endIfClosing(): void {
+    if (this.#state === 'closing' && this.#deferred.is_empty) this.#socket.end();
   }
 
   /** Closes immediately and discards queued output. */
@@ -655,6 +705,7 @@ export class ClientConnection implements InputSource, LargeMessageSource, TickLi
     this.#pending = [];
     this.#pending_bytes = 0;
     this.#written_bytes = 0;
+    this.#deferred.clear();
     this.#drain_listeners = [];
     this.#dropInput();
     this.#context.handlers.onClosed(this);

@@ -49,7 +49,7 @@ import {
   type ConnectionCounts,
 } from './listener-options.js';
 import { OutputBudget } from './output-budget.js';
-import { ReadBudget } from './read-budget.js';
+import { TickBudget } from './tick-budget.js';
 import { Tick } from './tick.js';
 import { Authentication, type AuthenticationOptions } from './authentication.js';
 
@@ -127,7 +127,8 @@ class Listener implements ClientListener {
   readonly #budget: OutputBudget;
   readonly #tick: Tick;
   readonly #admission: AdmissionControl<ClientConnection>;
-  readonly #read_budget = new ReadBudget();
+  readonly #read_budget = new TickBudget();
+  readonly #encode_budget = new TickBudget();
   readonly #large_messages: LargeMessageLimiter<ClientConnection>;
   readonly #request_slab = new Slab();
   readonly #write_buffer = new WriteBuffer();
@@ -479,6 +480,7 @@ class Listener implements ClientListener {
       admission: this.#admission,
       large_messages: this.#large_messages,
       read_budget: this.#read_budget,
+      encode_budget: this.#encode_budget,
       isClient: (connection) =>
         !this.#isPeer(connection) && this.#options.admission?.isExempt(connection) === false,
       request_slab: this.#request_slab,

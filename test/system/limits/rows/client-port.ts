@@ -227,8 +227,6 @@ export const CLIENT_ROWS: readonly Row[] = [
   {
     name: 'client port: bytes of buffered output',
     limit: 136 * MIB,
-    // The responses to all pipelined queries are encoded in one tick.
-    max_tick_ms: 600,
     async reach(service, bytes) {
       // Each response has a few bytes more than its value.
       const count = Math.floor(bytes / MIB) - 1;
