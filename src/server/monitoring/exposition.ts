@@ -1,3 +1,5 @@
+import { createRequire } from 'node:module';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import type { Metric as LibraryMetric, Registry } from '@prometheus-io/client';
 import { BOUNDS_S, type Durations } from '../../common/durations.js';
 
@@ -40,6 +42,24 @@ const MISNAMED = [
 
 type Library = typeof import('@prometheus-io/client');
 
+/**
+ * Loading the library at once takes up to 100 ms, because it has about 80 CommonJS files. Each of these parts is
+ * loaded in a tick of its own, with its dependencies.
+ */
+const LIBRARY_PARTS = ['lib/registry', 'lib/summary', 'lib/metrics/processCpuTotal', 'lib/defaultMetrics'];
+
+async function loadParts(): Promise<void> {
+  const require = createRequire(import.meta.url);
+  for (const part of LIBRARY_PARTS) {
+    try {
+      require(`@prometheus-io/client/${part}.js`);
+    } catch {
+      // These paths are internal. If another version lacks one, the import of the library loads the rest.
+    }
+    await nextTick();
+  }
+}
+
 let library: Promise<{ readonly made: Library; readonly platform: Registry }> | undefined;
 
 /**
@@ -47,7 +67,9 @@ let library: Promise<{ readonly made: Library; readonly platform: Registry }> | 
  * monitoring.
  */
 async function load(): Promise<{ readonly made: Library; readonly platform: Registry }> {
+  await loadParts();
   const made = await import('@prometheus-io/client');
+  await nextTick();
   const platform = new made.Registry();
   // The utilization is not exported, and sampling it would wake an idle node ten times per second.
   made.collectDefaultMetrics({ register: platform, eventLoopUtilizationTimeout: 2 ** 30 });

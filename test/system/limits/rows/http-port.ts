@@ -101,8 +101,6 @@ export const HTTP_ROWS: readonly Row[] = [
   {
     name: 'HTTP port: connections that request /metrics',
     limit: MAX_CONNECTIONS,
-    // The first request loads the Prometheus library.
-    max_tick_ms: 250,
     async reach(service, count) {
       const connections = count - OTHER_CONNECTIONS;
       expect(await statusesOf(service, httpRequest('/metrics'), { connections })).to.eql([200]);
