@@ -220,7 +220,7 @@ export const LOG_CODES = {
     'The rollout state of the application version on this node changed. It is a warning if the rollout is blocked.',
   'read-answered': 'The application responded to a read.',
   receive: 'A message was received from a member.',
-  'receive-error': 'The UDP socket reported an error.',
+  'receive-error': "The UDP socket reported an error, or too many of a member's datagrams are waiting.",
   recorded: 'A flight recording of a failure was saved.',
   recovering: 'Progress of reading the journal.',
   release: 'A cleanup step failed during shutdown.',

@@ -6,6 +6,7 @@ import { afterTimeout } from '../../common/platform.js';
 import { connectTo, onceConnected, type LocalEndpoint } from '../common/hosts.js';
 import { listenError } from '../common/listen-error.js';
 import { AgentTransport, localEndpointOf, type AgentTransportOptions } from './agent-transport.js';
+import { DatagramBacklog } from './datagram-backlog.js';
 import type { TransportPlatform } from './transport-platform.js';
 import { checkSendBuffer, enlargeBuffers, newUdpSocket } from './udp-socket.js';
 
@@ -18,6 +19,11 @@ const KEEP_ALIVE_MS = 30_000;
 export class AgentSocket extends AgentTransport {
   readonly #options: AgentTransportOptions;
   readonly #socket: Socket;
+  readonly #backlog = new DatagramBacklog({
+    handle: (bytes, source) => this.receive(bytes, source),
+    onOverflow: ({ address, port }) =>
+      this.dropped('receive-error', `dropped a datagram from ${address}:${port}: too many are waiting`),
+  });
 
   /** Creates the socket without binding it. */
   constructor(options: AgentTransportOptions) {
@@ -36,7 +42,7 @@ export class AgentSocket extends AgentTransport {
         if (this.state === 'binding') reject(listenError(error, 'UDP', self));
         else this.dropped('receive-error', `reading from the socket failed (${errorCode(error)})`);
       });
-      this.#socket.on('message', (bytes, source) => this.receive(bytes, source));
+      this.#socket.on('message', (bytes, source) => this.#backlog.receive(bytes, source));
       this.#socket.bind({ address: self.address, port: Number(self.port), exclusive: true }, resolve);
     });
     enlargeBuffers(this.#socket);
@@ -52,7 +58,7 @@ export class AgentSocket extends AgentTransport {
       const poll = (): void => {
         rounds++;
         // The first round may start after this tick's poll phase, so only a later quiet round is conclusive.
-        const quiet = rounds > 1 && this.received === received;
+        const quiet = rounds > 1 && this.received === received && this.#backlog.is_empty;
         received = this.received;
         if (quiet || rounds >= MAX_DRAIN_ROUNDS || this.state === 'closed') resolve();
         else setImmediate(poll);

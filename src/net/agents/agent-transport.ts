@@ -332,20 +332,23 @@ export class AgentTransport {
   /**
    * Handles a datagram. It is accepted only if it comes from a configured peer and all its objects name that
    * peer as sender. A malformed object is dropped individually. Dropped input never gets a reply (spec.md,
-   * "Limits").
+   * "Limits"). Returns the number of a peer's messages that it delivered.
    */
-  receive(bytes: Buffer, source: { readonly address: string; readonly port: number }): void {
+  receive(bytes: Buffer, source: { readonly address: string; readonly port: number }): number {
     this.received++;
-    if (this.state !== 'bound' || this.#options.isReady?.() === false) return;
+    if (this.state !== 'bound' || this.#options.isReady?.() === false) return 0;
     const peer = this.#peers.at(source);
     if (peer === undefined) {
       this.#receiveUnknown(bytes, { address: plainHost(source.address), port: String(source.port) });
-      return;
+      return 0;
     }
     const text = this.#options.trust?.open(peer.index, bytes) ?? bytes;
-    if (typeof text === 'string') return this.#unsealed(text, formatAddress(peer.address));
+    if (typeof text === 'string') {
+      this.#unsealed(text, formatAddress(peer.address));
+      return 0;
+    }
     peer.size.received(text.length, this.#now_ms());
-    this.#receiveFrom(peer, text, false);
+    return this.#receiveFrom(peer, text, false);
   }
 
   #unsealed(why: SealRefusal, from: string): void {
@@ -354,12 +357,12 @@ export class AgentTransport {
     this.dropped(`datagram-${why}`, `dropped a datagram from ${from}: invalid seal (${why})`);
   }
 
-  /** Handles a peer's messages, received as a datagram or in datagram format over TCP. */
-  #receiveFrom(peer: Peer, bytes: Buffer, is_streamed: boolean): void {
+  /** Handles a peer's messages, received as a datagram or in datagram format over TCP. Returns their number. */
+  #receiveFrom(peer: Peer, bytes: Buffer, is_streamed: boolean): number {
     const now_ms = this.#now_ms();
     peer.throttle.onMessage(now_ms);
     const messages = peer.reader.read(bytes);
-    if (messages === undefined) return;
+    if (messages === undefined) return 0;
     if (messages.length > 1) peer.evidence.onMessage(now_ms);
     this.#batch(() => {
       for (const message of messages) {
@@ -368,6 +371,7 @@ export class AgentTransport {
         this.#deliver(peer, message);
       }
     });
+    return messages.length;
   }
 
   /** Handles a datagram from an unknown address. Only a greeting is processed. */

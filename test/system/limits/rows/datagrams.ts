@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import type { TestNode } from '../../../support/cluster.js';
+import { eventually } from '../../../support/process.js';
 import { RawUdp } from '../../../support/process-wire.js';
 import { times, type Row } from '../row.js';
 import type { Service } from '../service.js';
@@ -24,6 +25,20 @@ async function stoppedFollower({ cluster }: Service): Promise<TestNode> {
   return follower;
 }
 
+async function countRefused({ leader }: Service, code: string): Promise<number> {
+  return (await leader.until('its status', () => true)).refused[code] ?? 0;
+}
+
+/** A member's datagrams are handled in order, so the burst is over once the leader has counted a later one. */
+async function untilHandled(service: Service, socket: RawUdp, { address, port }: TestNode): Promise<void> {
+  const marker = JSON.stringify({ type: 11, fromaddress: address, fromport: port, request: {} });
+  const before = await countRefused(service, 'datagram-not-allowed');
+  await eventually('the end of the burst', async () => {
+    await socket.send(service.leader, marker);
+    return (await countRefused(service, 'datagram-not-allowed')) > before || undefined;
+  });
+}
+
 /** Sends a burst to the leader from a member's address. Each datagram repeats the line of `lineFrom` up to `bytes`. */
 async function sendBurst(
   service: Service,
@@ -37,13 +52,10 @@ async function sendBurst(
   try {
     await times(BURST, () => socket.send(service.leader, datagram));
     await service.expectServing();
+    await untilHandled(service, socket, member);
   } finally {
     await socket.close();
   }
-}
-
-async function countMalformed({ leader }: Service): Promise<number> {
-  return (await leader.until('its status', () => true)).refused['datagram-malformed'] ?? 0;
 }
 
 export const DATAGRAM_ROWS: readonly Row[] = [
@@ -57,19 +69,17 @@ export const DATAGRAM_ROWS: readonly Row[] = [
   {
     name: 'peers: bytes of a datagram',
     limit: MAX_DATAGRAM_BYTES,
-    // Node.js delivers 32 datagrams in one tick, and each has a thousand messages.
-    max_tick_ms: 1000,
     async reach(service, bytes) {
       // Repeated votes for an entry that was chosen long ago.
       const vote = ({ address, port }: TestNode): string =>
         JSON.stringify({ type: 5, fromaddress: address, fromport: port, request: {} });
       await sendBurst(service, bytes, vote);
-      expect(await countMalformed(service)).to.equal(0);
+      expect(await countRefused(service, 'datagram-malformed')).to.equal(0);
     },
     // UDP carries nothing larger, so these have more messages than any valid datagram.
     async exceed(service) {
       await sendBurst(service, MAX_DATAGRAM_BYTES, () => '{');
-      expect(await countMalformed(service)).to.be.above(0);
+      expect(await countRefused(service, 'datagram-malformed')).to.be.above(0);
     },
   },
 ];
