@@ -8,10 +8,10 @@
  * - Only a source whose messages were delivered gets a backlog, so there is at most one per member.
  */
 
-/** Handling this many messages takes about 15 ms, if none of them matches a byte template. */
-const TICK_MESSAGES = 1024;
+/** Handling this many messages takes about 10 ms, if none of them matches a byte template. */
+const TICK_MESSAGES = 512;
 
-/** A tick's 32 datagrams of this size hold about `TICK_MESSAGES`, so ordinary traffic is not counted. */
+/** A tick's 32 datagrams of this size hold at most a thousand messages, so ordinary traffic is not counted. */
 const MAX_UNCOUNTED_BYTES = 2048;
 
 /** A backlog, like the socket, yields at most 32 datagrams per tick. */

@@ -35,19 +35,19 @@ describe('net: the backlog of datagrams', () => {
     for (const id of [1, 2, 3, 4, 5]) receive(id, 60_000);
     receive(6, 100);
     receive(7, 100, OTHER);
-    expect(handled).to.eql([1, 2, 7]);
+    expect(handled).to.eql([1, 7]);
     await nextTick();
     receive(8, 100);
-    expect(handled).to.eql([1, 2, 7, 3, 4]);
+    expect(handled).to.eql([1, 7, 2]);
     await untilEmpty();
-    expect(handled).to.eql([1, 2, 7, 3, 4, 5, 6, 8]);
+    expect(handled).to.eql([1, 7, 2, 3, 4, 5, 6, 8]);
   });
 
   it('drops the newest datagrams beyond 4 MiB, and accepts further ones afterwards', async () => {
     for (let id = 0; id < 100; id++) receive(id, 60_000);
     await untilEmpty();
-    expect(handled).to.eql(Array.from({ length: 72 }, (_, id) => id));
-    expect(dropped).to.equal(28);
+    expect(handled).to.eql(Array.from({ length: 71 }, (_, id) => id));
+    expect(dropped).to.equal(29);
     receive(200, 60_000);
     await untilEmpty();
     expect(handled.at(-1)).to.equal(200);
