@@ -54,6 +54,8 @@ export interface AttachmentGateOptions {
   /** Retries a peer message whose attachment has arrived. */
   readonly receive: (from: AgentIndex, message: PeerMessage) => void;
   readonly onFailed: (text: string) => void;
+  /** A download from a peer starts. The result is called at its end. */
+  readonly onDownload?: () => (is_complete: boolean) => void;
 }
 
 function reasonOf(error: unknown): string {
@@ -143,11 +145,14 @@ export class AttachmentGate {
 
   /** Resolves when the attachment is durable, or with the reason why it is not. */
   async obtain(name: string, from?: AgentIndex): Promise<string | undefined> {
+    const onEnd = from === undefined ? undefined : this.#options.onDownload?.();
     this.#downloads++;
     try {
       await this.#options.store.obtain(name, from);
+      onEnd?.(true);
       return undefined;
     } catch (error) {
+      onEnd?.(false);
       const text = `cannot obtain the attachment ${name}: ${reasonOf(error)}`;
       this.#options.onFailed(text);
       return text;

@@ -48,6 +48,7 @@ import { AppCapacity } from './app-capacity.js';
 import { AttachmentGate, type AttachmentGateOptions } from './attachment-gate.js';
 import { Staleness, type ReadIndexGuard } from './staleness.js';
 import { BatchTimers, MAX_BATCH_DELAY_MS } from './batching.js';
+import { DownloadAllowance } from './download-allowance.js';
 import { DurabilityGate } from './durability-gate.js';
 import { installSnapshot } from './install-snapshot.js';
 import { LeaderProbe } from './leader-probe.js';
@@ -198,6 +199,7 @@ export class Driver {
   readonly #batch_timers: BatchTimers;
   readonly #probe: LeaderProbe;
   readonly #allowance = new FlushAllowance();
+  readonly #download_allowance: DownloadAllowance;
   /** Absent for the replica of a program, whose primary limits its own writes. */
   readonly #capacity: AppCapacity | undefined;
 
@@ -212,6 +214,7 @@ export class Driver {
       ({ to, message, alone }) => this.#deferral.send(to, message, alone),
       now_ms,
     );
+    this.#download_allowance = new DownloadAllowance(state.config.leader_timeout_ms, now_ms);
     this.#attachments =
       options.attachments &&
       new AttachmentGate({
@@ -221,6 +224,7 @@ export class Driver {
         has_attachments: options.consumer?.has_attachments === true,
         receive: (from, message) => this.receive(from, message),
         onFailed: (text) => this.#stopped || options.limited_log('warn', 'attachment-unavailable', text),
+        onDownload: () => this.#download_allowance.begin(),
       });
     this.#capacity = options.consumer?.serves_clients === false ? undefined : new AppCapacity(state, now_ms);
     this.#retransmission = new RetransmissionInterval(state, now_ms);
@@ -247,19 +251,23 @@ export class Driver {
   }
 
   #onTimer(timer: TimerName): void {
-    const { state, ports } = this.#options;
-    const { leader_timeout_ms } = state.config;
     // The oldest proposal is about to be sent on the new connections.
     if (timer === 'progress' && this.#replaceCloggedConnections()) {
       return this.dispatch({ type: 'timer', timer, is_in_transit: true });
     }
-    const flush_ms = (): number => ports.quorumFlush_ms?.() ?? 0;
-    const extension_ms =
-      timer === 'progress' && this.#attachments?.prolongsProgress() === true
-        ? leader_timeout_ms
-        : this.#allowance.extend(timer, state.election, flush_ms, leader_timeout_ms);
+    const extension_ms = this.#extension_ms(timer);
     if (extension_ms > 0) return this.#timers.set(timer, extension_ms, extension_ms);
     this.dispatch({ type: 'timer', timer, ...(this.#isInTransit(timer) && { is_in_transit: true }) });
+  }
+
+  /** The time by which to extend an expired timer, or 0 if it fires. */
+  #extension_ms(timer: TimerName): number {
+    const { state, ports } = this.#options;
+    const { leader_timeout_ms } = state.config;
+    if (timer === 'progress' && this.#attachments?.prolongsProgress() === true) return leader_timeout_ms;
+    if (timer === 'leader' && state.election.confirmed) return this.#download_allowance.extend();
+    const flush_ms = (): number => ports.quorumFlush_ms?.() ?? 0;
+    return this.#allowance.extend(timer, state.election, flush_ms, leader_timeout_ms);
   }
 
   /** Returns whether there were any. */
@@ -295,11 +303,13 @@ export class Driver {
       `the leader at ${name} refuses connections; not waiting for the leader timeout`,
       { leader },
     );
+    this.#download_allowance.waive();
     this.#timers.expire('leader');
   }
 
   /** Campaigns without waiting for the leader timeout and the election delay. */
   campaignNow(): void {
+    this.#download_allowance.waive();
     this.#timers.expire('leader');
     this.#timers.expire('election');
   }
@@ -664,7 +674,10 @@ export class Driver {
 
   #setTimer({ timer, min_ms, max_ms }: Effect & { type: 'set-timer' }): void {
     if (timer === 'accept') return this.#setAcceptTimer();
-    if (timer === 'leader') this.#probe.onMessage();
+    if (timer === 'leader') {
+      this.#probe.onMessage();
+      this.#download_allowance.onSet();
+    }
     this.#allowance.onSet(timer);
     this.#timers.set(timer, min_ms, max_ms);
   }

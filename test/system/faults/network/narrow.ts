@@ -124,6 +124,7 @@ async function upload(profile: Profile, bytes: number): Promise<void> {
 
 const UPLOADS: Record<string, [Profile, bytes: number]> = {
   '5 Mbit/s': [PROFILES.narrow, 6e6],
+  '5 Mbit/s with queues of one second': [PROFILES.bloated, 6e6],
   '30 ms with 1% loss': [PROFILES.lossy_regions, 6e6],
   '150 ms with 1% loss': [PROFILES.lossy_world, 2e6],
 };

@@ -27,6 +27,8 @@ export interface Profile {
   readonly loss?: number;
   /** The rate of each machine, in each direction. */
   readonly mbit?: number;
+  /** The time that a full queue takes at that rate. The default is that of `QUEUE_BYTES`. */
+  readonly queue_ms?: number;
   /** If set, the calling process is a machine at this distance from all hosts. */
   readonly client_round_trip_ms?: number;
 }
@@ -39,6 +41,7 @@ export const PROFILES = {
   one_near_follower: { round_trips_ms: [2, 200, 200], loss: 0.01 },
   home: { round_trips_ms: [20, 25, 30], mbit: 20 },
   narrow: { round_trips_ms: [20, 25, 30], mbit: 5 },
+  bloated: { round_trips_ms: [20, 25, 30], mbit: 5, queue_ms: 1000 },
 } as const satisfies Record<string, Profile>;
 
 /** Returns the reason why the emulator cannot run in a network namespace, or undefined if it can. */
@@ -115,7 +118,8 @@ export class EmulatedLinks {
   }
 
   async #apply(profile: Profile, leader: number): Promise<void> {
-    const { loss = 0, mbit = 0, client_round_trip_ms = 0 } = profile;
+    const { loss = 0, mbit = 0, queue_ms, client_round_trip_ms = 0 } = profile;
+    const queue_bytes = queue_ms === undefined ? QUEUE_BYTES : (mbit * 1000 * queue_ms) / 8;
     const [nearest_ms, others_ms, between_ms] = profile.round_trips_ms;
     const client = this.#ends.length - 1;
     const roundTrip_ms = (...pair: number[]): number => {
@@ -124,7 +128,7 @@ export class EmulatedLinks {
       return pair.includes((leader + 1) % client) ? nearest_ms : others_ms;
     };
     const round_trips_ms = this.#ends.map((_from, a) => this.#ends.map((_to, b) => roundTrip_ms(a, b)));
-    this.child.stdin.write(`${JSON.stringify({ round_trips_ms, loss, mbit, queue_bytes: QUEUE_BYTES })}\n`);
+    this.child.stdin.write(`${JSON.stringify({ round_trips_ms, loss, mbit, queue_bytes })}\n`);
     await this.#readAnswer();
   }
 
