@@ -64,7 +64,7 @@ export interface AgentOptions {
    * keys.
    */
   readonly once_calls?: readonly string[];
-  /** Size of the pending alarms and calls at which the leader refuses new writes. Default: 256 MiB. */
+  /** Size of the pending alarms and calls at which the leader refuses new writes. Default: 64 MiB. */
   readonly max_pending_bytes?: number;
   /**
    * The S3 URL of the bucket that lets one of two voters continue alone; `true` selects the bucket of the

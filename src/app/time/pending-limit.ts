@@ -5,8 +5,11 @@ import { sameRequest, type Request } from '../../core/types/decree.js';
 import { NO_CLIENT, type ConnectionId } from '../../core/types/ids.js';
 import type { ClientRequest } from '../../core/types/message.js';
 
-/** Default for `--max-pending-bytes`: about a million small alarms and calls. */
-export const MAX_PENDING_BYTES = 256 * 1024 * 1024;
+/**
+ * Default for `--max-pending-bytes`: about 250,000 small alarms and calls. A full garbage collection and a fork each
+ * stop the main thread for a time that grows with the heap, and with a million actions they can cause an election.
+ */
+export const MAX_PENDING_BYTES = 64 * 1024 * 1024;
 
 /**
  * Returns the request if it would add a new entry to the log. Only such requests are refused while the

@@ -10,12 +10,12 @@ type Kind = 'alarms' | 'calls';
 const PER_RESPONSE = 256;
 
 /** The default of `--max-pending-bytes`. */
-const MAX_PENDING_BYTES = 256 * MIB;
+const MAX_PENDING_BYTES = 64 * MIB;
 
 /** An action counts 256 bytes and its value. A call also counts its name. */
 const ACTION_BYTES: Readonly<Record<Kind, number>> = { alarms: 256 + 7, calls: 256 + 7 + 1 };
 
-/** Enough to load and index a million actions on a busy machine. */
+/** Enough to load and index all actions on a busy machine. */
 const STEP_TIMEOUT_MS = 180_000;
 
 /** Each poll costs the nodes CPU time, which counts for the row. */
@@ -97,8 +97,6 @@ function pendingRow(kind: Kind): Row {
     name: `actions: pending ${kind}`,
     limit,
     blocks_writes: true,
-    // Garbage collection and forks take longer with a heap of this size.
-    max_tick_ms: 400,
     reach: (service, count) => runLifecycle(service, kind, count),
     async exceed(service) {
       const raw = await service.session();
