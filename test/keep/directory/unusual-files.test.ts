@@ -75,6 +75,19 @@ describe('keep, directory: unusual files and permissions on the primary', () => 
     });
   }
 
+  it('replicates a sparse file of 8 TiB, and commits no larger one', async () => {
+    const pair = newPair();
+    const { primary, replica } = pair;
+    await pair.promote();
+    fs.writeFileSync(primary.at('huge'), 'x');
+    fs.truncateSync(primary.at('huge'), MAX_FILE_BYTES);
+    await pair.cut();
+    fs.truncateSync(primary.at('huge'), MAX_FILE_BYTES + 1);
+    expect(await pair.step()).to.include({ outcome: 'blocked' });
+    await pair.promote(replica);
+    expect(fs.statSync(replica.at('huge')).size).to.equal(2 ** 43);
+  });
+
   it('stays eligible however often a blocked cut makes it set files aside', async () => {
     const pair = newPair();
     const { primary } = pair;

@@ -23,7 +23,7 @@ describe('the daily verification of a backup', function () {
   this.timeout(2 * TEST_TIMEOUT_MS);
   const clusters = useClusters();
 
-  itSlow('compares a replayed directory with the next snapshot', async () => {
+  itSlow('compares a replayed directory with the next snapshot, and needs free space', async () => {
     const env = { NODE_OPTIONS: '' };
     const cluster = await clusters({ nodes: 1, starting: [], env });
     const node = cluster.nodes[0]!;
@@ -61,5 +61,10 @@ describe('the daily verification of a backup', function () {
     await archive.putJson(newest!.key!, { ...manifest, chunks });
     const options = { history, base: base!, directory: path('verify'), has_program: true };
     expect(await verify(archive, options).catch(describeError)).to.include('differs from the result');
+
+    const own = await getManifest(archive, base!.key!);
+    const huge_chunks = own.chunks.map((chunk) => ({ ...chunk, bytes: 2 ** 48 }));
+    await archive.putJson(base!.key!, { ...own, chunks: huge_chunks });
+    expect(await verify(archive, options).catch(describeError)).to.include('MiB more free space');
   });
 });

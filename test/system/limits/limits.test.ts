@@ -2,18 +2,15 @@
 import { useClusters } from '../../support/cluster-hooks.js';
 import { itSlow } from '../../support/depth.js';
 import { useTempDirectory } from '../../support/temp-directory.js';
+import { withClusterKey } from './cluster-key.js';
 import { checkFile, measureFile } from './file-runner.js';
 import { checkResult, formatResults, peakOf, type Result } from './results.js';
 import type { Row } from './row.js';
-import { ACTION_ROWS } from './rows/actions.js';
-import { CLIENT_ROWS } from './rows/client-port.js';
-import { DATAGRAM_ROWS } from './rows/datagrams.js';
+import { CLUSTER_ROWS } from './rows/all.js';
 import { FILE_ROWS } from './rows/files.js';
-import { HTTP_ROWS } from './rows/http-port.js';
-import { PROXY_ROWS } from './rows/proxy.js';
 import { Service } from './service.js';
 
-/** Enough for a million pending actions on a busy machine. */
+/** Enough for 250,000 pending actions on a busy machine. */
 const ROW_TIMEOUT_MS = 15 * 60_000;
 
 describe('limits', function () {
@@ -57,11 +54,13 @@ describe('limits', function () {
     };
   }
 
-  for (const row of [...CLIENT_ROWS, ...DATAGRAM_ROWS, ...HTTP_ROWS, ...PROXY_ROWS, ...ACTION_ROWS]) {
+  for (const row of CLUSTER_ROWS) {
     itSlow(row.name, async () => {
-      const result = await measure(row);
+      const result = await (row.has_key === true
+        ? withClusterKey(directory(), () => measure(row))
+        : measure(row));
       results.push(result);
-      checkResult(result, row.max_tick_ms);
+      checkResult(result);
     });
   }
 

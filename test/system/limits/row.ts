@@ -7,14 +7,14 @@ export interface Row {
   readonly limit: number;
   /** Default: `app`. */
   readonly consumer?: Consumer;
+  /** Whether the nodes have a cluster key, and the clients a token. */
+  readonly has_key?: boolean;
   /** Uses `amount` of the limit, and checks the responses. It runs with a tenth of the limit, and with all of it. */
   readonly reach: (service: Service, amount: number) => Promise<void>;
   /** Runs after `reach` at the limit, goes beyond it, and checks the refusal. */
   readonly exceed: (service: Service) => Promise<void>;
   /** Whether `exceed` leaves the cluster refusing all writes, as documented. */
   readonly blocks_writes?: boolean;
-  /** For a row that is known to miss the target of 100 ms: the tick that it must stay below. */
-  readonly max_tick_ms?: number;
 }
 
 /** The size limit of a file that an operator names. */

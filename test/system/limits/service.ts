@@ -20,10 +20,11 @@ const APP_FLAGS = [
   '--http-requests',
 ];
 
-/** A stopping node saves a snapshot, which may have a million actions. */
+/** A stopping node saves a snapshot, which may have 250,000 actions. */
 const STOP_TIMEOUT_MS = 180_000;
 
-export type Consumer = 'app' | 'program';
+/** A program is named by the mode of its proxy. */
+export type Consumer = 'app' | 'http' | 'tcp';
 
 /** The readings of all nodes during one part of a row. */
 export interface Phase {
@@ -73,7 +74,7 @@ export class Service {
     });
     const service = new Service(cluster, probe_directory);
     if (consumer === 'app') await service.#startApp();
-    else await service.#startProgram();
+    else await service.#startProgram(consumer);
     await service.#read();
     service.#initial_elections = service.elections;
     return service;
@@ -87,9 +88,9 @@ export class Service {
     this.#http_port = Number(this.leader.http_port);
   }
 
-  async #startProgram(): Promise<void> {
+  async #startProgram(mode: string): Promise<void> {
     const machines = await Machine.on(this.cluster);
-    await startAll(machines, '--front-mode', 'http');
+    await startAll(machines, '--front-mode', mode);
     for (const machine of machines) await machine.untilReady();
     const primary = await servingMachine(machines);
     this.http_node = primary.node;

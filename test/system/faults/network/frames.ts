@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { MAX_VALUE_COST } from '../../../../src/core/types/limits.js';
 import type { Client } from '../../../../clients/typescript/index.js';
+import { slowRows } from '../../../support/depth.js';
 import { sameLog } from '../support/load.js';
 import type { Rows } from '../support/rows.js';
 import { others, STABLE_LEADER_FLAGS } from './support.js';
@@ -40,4 +41,15 @@ export const rows: Rows = {
     await requestAllLengths(client, 'd');
     expect((await sameLog(all)).length).to.be.at.least(4 * LENGTHS.length);
   },
+  ...slowRows<Rows>({
+    'row 26: values of up to one datagram commit when TCP between all members is blocked': async ({
+      start,
+    }) => {
+      const { all, network } = await start({ nodes: 3, starting: [], flags: STABLE_LEADER_FLAGS });
+      for (const host of all.nodes.keys()) await network.firewall(host, 'incoming', 'tcp');
+      await all.start();
+      await all.leader();
+      await requestAllLengths(all.client(), 'a');
+    },
+  }),
 };

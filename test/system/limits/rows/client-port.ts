@@ -8,6 +8,7 @@ const MAX_DEPTH = 32;
 const MAX_ITEMS = 4096;
 const PER_CONNECTION = 128;
 const MAX_SESSIONS = 4096;
+const REQUEST_NUMBERS = 256;
 
 /** The slots that peers and the service's own client occupy, at most. */
 const OTHER_CONNECTIONS = 16;
@@ -74,6 +75,17 @@ async function useSession(service: Service): Promise<number> {
   expect(await raw.request(1, 'x').next()).to.include({ value: 'ok' });
   raw.close();
   return raw.all[0]?.request?.id ?? 0;
+}
+
+/** Makes `count` writes in a new session, and returns the response to a retry of the first, which adds no write. */
+async function retryFirstOf(service: Service, count: number): Promise<Raw> {
+  const raw = await service.session();
+  for (let no = 1; no <= count; no++) expect(await raw.request(no, 'x').next()).to.include({ value: 'ok' });
+  const client = service.cluster.client();
+  const before = await client.read('writes');
+  const response = await raw.request(1, 'x').next();
+  expect((await client.read('writes')).value, 'the number of writes').to.equal(before.value);
+  return response;
 }
 
 /** Queries an entry of 1 MiB `count` times, and reads no response. */
@@ -222,6 +234,16 @@ export const CLIENT_ROWS: readonly Row[] = [
       await raw.request(1, 'x').next();
       await times(MAX_SESSIONS, () => useSession(service));
       expect(errorCode(await raw.request(1, 'x').next())).to.equal('session-expired');
+    },
+  },
+  {
+    name: 'client port: request numbers of a session',
+    limit: REQUEST_NUMBERS,
+    async reach(service, count) {
+      expect(await retryFirstOf(service, count)).to.include({ value: 'ok' });
+    },
+    async exceed(service) {
+      expect(errorCode(await retryFirstOf(service, REQUEST_NUMBERS + 1))).to.equal('session-expired');
     },
   },
   {

@@ -1,18 +1,21 @@
+import { createReadStream, writeFileSync } from 'node:fs';
+import { text as readText } from 'node:stream/consumers';
 import { expect } from 'chai';
 import { readHeaders } from '../../../../src/app/calls/headers.js';
 import { readBackupKey } from '../../../../src/backup/continuous/envelope.js';
 import { readRunEnvironment } from '../../../../src/cli/arguments/run-environment.js';
 import { readSettings } from '../../../../src/cli/config/config-file.js';
 import { readImport } from '../../../../src/cli/setup/import-input.js';
-import { authorityCertificate } from '../../../../src/keys/certificate.js';
+import { authorityCertificate, nodeCertificate } from '../../../../src/keys/certificate.js';
 import { newKeyLine } from '../../../../src/keys/cluster-key.js';
 import { credentialsFile } from '../../../../src/keys/credentials-file.js';
 import { readCredentials } from '../../../../src/keys/credentials.js';
-import { readCertificates } from '../../../../src/keys/custom-certificate.js';
+import { readCertificates, watchCertificate } from '../../../../src/keys/custom-certificate.js';
 import { readKeyring } from '../../../../src/keys/key-file.js';
 import { parseKeyring, type Keyring } from '../../../../src/keys/keyring.js';
 import { CredentialSource } from '../../../../src/object-store/credentials.js';
 import { readEnvironmentFiles } from '../../../../src/process/environment-file.js';
+import { firstGroup } from '../../../support/patterns.js';
 import { KIB, MIB, type FileRow } from '../row.js';
 
 /** Returns `start`, followed by as many numbered items as fit, and then by `padding` up to `bytes`. */
@@ -24,6 +27,24 @@ function fill(bytes: number, start: string, item: (i: number) => string, padding
 
 function newKeyring(): Keyring {
   return parseKeyring(newKeyLine(), 'a new key');
+}
+
+/** The file has the key's certificate too, which is copied to a file of its own. */
+async function readTlsKey(key: string): Promise<void> {
+  const cert = `${key}.cert`;
+  const head = await readText(createReadStream(key, { end: 8 * KIB }));
+  writeFileSync(cert, firstGroup(/(-----BEGIN CERTIFICATE-----[^]*-----END CERTIFICATE-----)/, head));
+  const ignore = (): void => undefined;
+  const options = {
+    every: () => ignore,
+    onRefused: ignore,
+    onTaken: ignore,
+    onEnding: ignore,
+    now_ms: Date.now,
+  };
+  const watch = await watchCertificate({ cert, key }, options);
+  watch.end();
+  expect(watch.certificate.ends_ms).to.be.above(Date.now());
 }
 
 export const FILE_ROWS: readonly FileRow[] = [
@@ -65,6 +86,15 @@ export const FILE_ROWS: readonly FileRow[] = [
     async read(path) {
       expect(await readCertificates(path)).to.contain('BEGIN CERTIFICATE');
     },
+  },
+  {
+    name: 'files: TLS private key',
+    limit: 64 * KIB,
+    contents(bytes) {
+      const { cert, key } = nodeCertificate(newKeyring().keys[0], [], Date.now());
+      return fill(bytes, `${key}\n${cert}\n`, () => '#\n');
+    },
+    read: readTlsKey,
   },
   {
     name: 'files: backup key',

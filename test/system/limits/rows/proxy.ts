@@ -19,10 +19,11 @@ async function downloadLate(service: Service, bytes: number): Promise<void> {
   }
 }
 
-export const PROXY_ROWS: readonly Row[] = [
+/** These limits apply in every mode. */
+const STREAM_ROWS: readonly Row[] = [
   {
     name: 'proxy: connections',
-    consumer: 'program',
+    consumer: 'http',
     // Fewer if this machine's limit on open files is low.
     limit: proxyConnections(10_000),
     async reach(service, count) {
@@ -39,8 +40,21 @@ export const PROXY_ROWS: readonly Row[] = [
     },
   },
   {
+    name: 'proxy: bytes of buffered output',
+    consumer: 'http',
+    limit: 32 * MIB,
+    reach: (service, bytes) => downloadLate(service, Math.floor(bytes / 8)),
+    // The proxy stops reading, or moves the data to disk.
+    exceed: (service) => downloadLate(service, 32 * MIB),
+  },
+];
+
+export const PROXY_ROWS: readonly Row[] = [
+  ...STREAM_ROWS,
+  ...STREAM_ROWS.map((row): Row => ({ ...row, name: `${row.name}, in TCP mode`, consumer: 'tcp' })),
+  {
     name: 'proxy: bytes of a head',
-    consumer: 'program',
+    consumer: 'http',
     limit: MAX_HEAD_BYTES,
     async reach(service, bytes) {
       expect(await statusesOf(service, requestWithHead('/', bytes))).to.eql([200]);
@@ -51,19 +65,11 @@ export const PROXY_ROWS: readonly Row[] = [
   },
   {
     name: 'proxy: pipelined requests',
-    consumer: 'program',
+    consumer: 'http',
     limit: 128,
     async reach(service, count) {
       expect(await statusesOf(service, httpRequest('/'), { count })).to.eql([200]);
     },
     exceed: (service) => expectPipelineClosed(service, httpRequest('/')),
-  },
-  {
-    name: 'proxy: bytes of buffered output',
-    consumer: 'program',
-    limit: 32 * MIB,
-    reach: (service, bytes) => downloadLate(service, Math.floor(bytes / 8)),
-    // The proxy stops reading, or moves the data to disk.
-    exceed: (service) => downloadLate(service, 32 * MIB),
   },
 ];
