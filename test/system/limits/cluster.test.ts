@@ -1,24 +1,23 @@
 import { expect } from 'chai';
 import { useClusters } from '../../support/cluster-hooks.js';
 import { itSlow } from '../../support/depth.js';
-import { MIB } from './row.js';
 
 const MAX_NODES = 31;
 const MAJORITY = 16;
 
-/** All nodes share the cores of one machine. */
-const SLOW_FLAGS = ['--heartbeat-ms', '1000', '--leader-timeout-ms', '5000'];
+/** A larger value is refused until every member has confirmed that it supports it. */
+const VALUE_BYTES = 65_034;
 
 describe('limits: a cluster', function () {
   this.timeout(180_000);
   const cluster = useClusters();
 
   // Only a majority runs, because 31 processes and the probes of their 930 links overload two cores.
-  itSlow('of 31 nodes replicates the largest value, and replaces its leader, with 16 of them', async () => {
-    const all = await cluster({ nodes: MAX_NODES, starting: [], default_times: true, flags: SLOW_FLAGS });
+  itSlow('of 31 nodes commits a value and replaces its leader with 16 of them', async () => {
+    const all = await cluster({ nodes: MAX_NODES, starting: [], default_times: true });
     for (const node of all.nodes.slice(-MAJORITY)) await node.start();
     const client = all.client({ servers: all.running.map(({ name }) => name).join(), timeout_ms: 60_000 });
-    const value = 'x'.repeat(MIB);
+    const value = 'x'.repeat(VALUE_BYTES);
     expect((await client.request(value)).value === value).to.equal(true);
 
     await (await all.leader()).kill();

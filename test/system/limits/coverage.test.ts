@@ -5,13 +5,14 @@ import { COVERAGE, IN_PROSE, OTHER_HEADINGS, type Evidence } from './coverage.js
 import { CLUSTER_ROWS } from './rows/all.js';
 import { FILE_ROWS } from './rows/files.js';
 
+const ROW_NAMES = [...CLUSTER_ROWS, ...FILE_ROWS].map(({ name }) => name);
+
 function readPage(name: string): string {
   return readText(`${PROJECT}docs/reference/${name}`);
 }
 
 function exists(evidence: Evidence): boolean {
-  if (typeof evidence === 'string')
-    return [...CLUSTER_ROWS, ...FILE_ROWS].some(({ name }) => name === evidence);
+  if (typeof evidence === 'string') return ROW_NAMES.includes(evidence);
   const [file, title] = evidence;
   return readText(`${PROJECT}test/${file}`).includes(title);
 }
