@@ -21,6 +21,7 @@ const GENERAL: Coverage = {
   ],
   'Alarm or call': ['actions: bytes of a value'],
   'Request deduplication': ['client port: request numbers of a session', 'client port: sessions'],
+  '[Idempotency keys](../guides/http.md#limits-of-idempotency-keys)': ['HTTP port: idempotency keys'],
   'Cluster identity': [['backup/rebuild.system.test.ts', 'starts its session ids at an offset']],
   'HTTP connections': [
     'HTTP port: connections',
