@@ -485,7 +485,7 @@ function onAppFailed(agent: AgentState, out: Outbox, reason: string): void {
   if (election.ownRound(agent) === undefined || election.isAlone(agent)) return;
   stepDown(agent, out, reason);
   const { leader_timeout_ms, election_wait_ms } = agent.config;
-  out.setTimer('leader', leader_timeout_ms + 2 * election_wait_ms);
+  out.setTimer('leader', leader_timeout_ms + Math.round(2 * election_wait_ms * election.voterFactor(agent)));
 }
 
 /**

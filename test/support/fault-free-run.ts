@@ -28,6 +28,8 @@ export class FaultFreeRun {
   now_ms = 0;
   /** Counts since the start of the fault-free phase. */
   readonly counts = { messages: 0, tries: 0, terms: 0 };
+  /** The longest random delay of a message, as on a busy machine. */
+  max_delay_ms = 0;
   #queue: Due[] = [];
   #order = 0;
   readonly #generation = new Map<string, number>();
@@ -56,7 +58,8 @@ export class FaultFreeRun {
   sent({ from, to, message }: Sent): void {
     const node = this.nodes[to];
     if (node?.up !== true) return;
-    this.#after(MESSAGE_MS, () => {
+    const delay_ms = this.max_delay_ms > 0 ? this.random.next() * this.max_delay_ms : 0;
+    this.#after(MESSAGE_MS + delay_ms, () => {
       if (to === this.older && isShortened(node, message)) return;
       this.counts.messages++;
       this.applyEffects(node, node.step({ type: 'message', from, message }));

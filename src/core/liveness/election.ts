@@ -2,7 +2,7 @@ import type { AgentIndex, Round } from '../types/ids.js';
 import { isLeadershipCheck } from '../types/limits.js';
 import type { Prepare } from '../types/message.js';
 import type { Outbox } from '../state/outbox.js';
-import type { AgentState } from '../state/state.js';
+import { DEFAULT_TIMES, type AgentState } from '../state/state.js';
 import type { ElectionState } from '../state/election-state.js';
 import { runsActiveVersion } from '../state/versions.js';
 
@@ -25,6 +25,9 @@ const MAX_STALLED_TICKS = 2;
 const MIN_FETCH_TICKS = 3;
 const MAX_FETCH_TICKS = 10;
 const MAX_YIELDS = 3;
+
+/** `election_wait_ms` separates the campaigns of this many voters. More voters need a longer delay. */
+const VOTERS_PER_ELECTION_WAIT = 5;
 
 /**
  * At startup a leader may already exist, so the agent waits for one leader timeout, unless it is the only
@@ -151,10 +154,19 @@ export function onRepeatedPrepare(agent: ElectionContext, out: Outbox, from: Age
   }
 }
 
-/** Forgets the leader and schedules an election after a random delay. */
+/**
+ * Forgets the leader and schedules an election after a random delay.
+ *
+ * If a promise has expired without a leader, concurrent candidates have probably split the votes. Each such attempt
+ * costs a leader timeout, and a long timeout indicates slow messages, so the delay then grows with it. The first
+ * attempt keeps the short delay, because an exited leader is replaced without waiting for the timeout.
+ */
 export function onLeaderTimeout(agent: ElectionContext, out: Outbox): void {
+  const { config, election } = agent;
+  const has_election_failed = election.leader !== undefined && !election.confirmed;
+  const slowness = Math.max(1, config.leader_timeout_ms / DEFAULT_TIMES.leader_timeout_ms);
   forgetLeader(agent, out);
-  scheduleElection(agent, out);
+  scheduleElection(agent, out, has_election_failed ? slowness : 1);
 }
 
 export function forgetLeader(agent: ElectionContext, out: Outbox): void {
@@ -185,9 +197,9 @@ export function hasReadyApp({
  * Schedules an election after a random delay: up to 200 ms by default, doubled by each failed campaign up to
  * 3.2 s. An agent whose application is not ready waits another 200 ms, so that agents with a ready
  * application campaign first. One that is missing chosen entries waits another 400 ms, which also covers the
- * distance that may have made it lag.
+ * distance that may have made it lag. All these times are multiplied by `factor` and by `voterFactor`.
  */
-export function scheduleElection(agent: ElectionContext, out: Outbox): void {
+export function scheduleElection(agent: ElectionContext, out: Outbox, factor = 1): void {
   const { config, election } = agent;
   if (isAlone(agent)) return out.setTimer('election', 0);
   const longest_ms = Math.min(config.election_wait_ms * backOff(election), config.max_election_wait_ms);
@@ -195,7 +207,16 @@ export function scheduleElection(agent: ElectionContext, out: Outbox): void {
     (index) => index > agent.learner.committed,
   );
   const least_ms = config.election_wait_ms * ((hasReadyApp(agent) ? 0 : 1) + (is_behind ? 2 : 0));
-  out.setTimer('election', least_ms + 1, least_ms + Math.max(1, longest_ms));
+  const scaled = (ms: number): number => Math.round(ms * factor * voterFactor(agent));
+  out.setTimer('election', scaled(least_ms) + 1, scaled(least_ms) + Math.max(1, scaled(longest_ms)));
+}
+
+/**
+ * Scales the election delay so that the mean interval between two voters' campaigns, and with it the risk of a
+ * split vote, does not depend on the number of voters.
+ */
+export function voterFactor({ learner }: Pick<AgentState, 'learner'>): number {
+  return Math.max(1, learner.membership.voters.length / VOTERS_PER_ELECTION_WAIT);
 }
 
 /** A campaign times out after two leader timeouts without progress, multiplied by the backoff. */

@@ -52,7 +52,7 @@ export interface AgentConfig {
    * timeouts.
    */
   readonly leader_timeout_ms: number;
-  /** Upper bound of the random delay before the first campaign. */
+  /** Upper bound of the random delay before the first campaign, with up to five voters. */
   readonly election_wait_ms: number;
   /** Failed campaigns double the delay up to this. */
   readonly max_election_wait_ms: number;

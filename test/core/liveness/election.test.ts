@@ -64,6 +64,25 @@ describe('core, election (spec.md, "Liveness")', () => {
       expect(set(one, 'election')).to.deep.equal([1, 200]);
     });
 
+    it('lengthens the election delay in proportion to the voters, if there are more than five', () => {
+      const delays = [3, 5, 10, 31].map((voters) => set(new OneAgent(0, voters).timer('leader'), 'election'));
+      expect(delays.map((delay) => delay?.[1])).to.deep.equal([200, 200, 400, 1240]);
+    });
+
+    it('lengthens the election delay in proportion to a long leader timeout, but only after a failed election', () => {
+      const delays = [100, 400, 4000].map((leader_timeout_ms) => {
+        const one = new OneAgent(1, 3, { leader_timeout_ms });
+        const after_leader = set(one.message(0, heartbeat(0, 0)).timer('leader'), 'election');
+        const after_candidate = set(one.message(2, prepare(0, 2)).timer('leader'), 'election');
+        return [after_leader?.[1], after_candidate?.[1]];
+      });
+      expect(delays).to.deep.equal([
+        [200, 200],
+        [200, 200],
+        [200, 2000],
+      ]);
+    });
+
     it('limits a campaign to two leader timeouts, multiplied by the back-off', () => {
       const one = new OneAgent(0);
       const tries = [];
