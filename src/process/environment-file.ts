@@ -11,9 +11,12 @@ const MAX_FILE_BYTES = 256 * 1024;
 const QUOTED = String.raw`'([^']*)'?|"((?:\\[^]|[^"\\])*)"?`;
 const QUOTED_PART = new RegExp(String.raw`[ \t]*(?:${QUOTED})`, 'g');
 
-/** A comment, or a name with the quoted parts and the rest of its value, or any other line. */
+/**
+ * A comment, or a name with the quoted parts and the rest of its value, or any other line. A dot would also stop at
+ * U+2028 and U+2029, which end no line in systemd.
+ */
 const LINE = new RegExp(
-  String.raw`[#;].*|(?<name>[^ \t\r\n=][^=\r\n]*)=(?<quoted>(?:[ \t]*(?:${QUOTED}))*)[ \t]*(?<rest>(?:\\[^]|[^\\\r\n])*)|[^ \t\r\n].*`,
+  String.raw`[#;][^\r\n]*|(?<name>[^ \t\r\n=][^=\r\n]*)=(?<quoted>(?:[ \t]*(?:${QUOTED}))*)[ \t]*(?<rest>(?:\\[^]|[^\\\r\n])*)|[^ \t\r\n][^\r\n]*`,
   'g',
 );
 

@@ -32,6 +32,13 @@ describe('an environment file', () => {
     expect(process.threadCpuUsage(before).user / 1000, 'the CPU time in ms').to.be.below(500);
   });
 
+  it('does not end a comment or an ignored line at a Unicode line separator, as systemd does not', () => {
+    expect(parseEnvironmentFile('# old\u2028A=1\n; old\u2029B=1\nC=1')).to.eql({ C: '1' });
+    const before = process.threadCpuUsage();
+    expect(parseEnvironmentFile('x\u2028'.repeat(50_000))).to.eql({});
+    expect(process.threadCpuUsage(before).user / 1000, 'the CPU time in ms').to.be.below(500);
+  });
+
   it('replaces the variables of an earlier one, and may be missing only if it is optional', () => {
     const [one, two, absent] = ['one', 'two', 'absent'].map((name) => join(directory(), name));
     writeFileSync(one!, 'A=1\nB=1\n');
