@@ -1,5 +1,6 @@
 /** Finds what a new release would refuse, while every node of the installed one still runs. */
 import type { AgentStatus } from '../../../index.js';
+import { MAX_PENDING_BYTES } from '../../../app/time/pending-limit.js';
 import { IMPORT_GUIDE } from '../../../cluster/program/program-status.js';
 import { pathsFor } from '../../derive/files.js';
 import { readProblemCodes, readReport, type RemoteNode, type Values } from './remote-node.js';
@@ -8,6 +9,12 @@ import { errorIn } from './shell.js';
 const BY_HAND =
   'The installed release rejects settings that it lacks. To add one, see "Upgrading by hand" in ' +
   'docs/reference/cluster-commands.md.';
+
+/** The default of `--max-pending-bytes` up to 1.1.0. */
+const EARLIER_MAX_PENDING_BYTES = 256 * 1024 * 1024;
+
+/** Leaves room for the alarms and calls that are added during the upgrade. */
+const MAX_PENDING_SHARE = 0.8;
 
 /**
  * Runs `config check` of the package, with the node's directory, variables and child processes. It uses the installed runtime,
@@ -39,7 +46,7 @@ export async function upgradeObstacles(node: RemoteNode, package_path: string): 
 
 /** Returns the conditions of a running node under which its restart would stop the service or lose data. */
 export function obstaclesInStatus(
-  { kept, rollout, backup }: Pick<AgentStatus, 'kept' | 'rollout' | 'backup'>,
+  { kept, rollout, backup, alarms }: Pick<AgentStatus, 'kept' | 'rollout' | 'backup' | 'alarms'>,
   problem_codes: readonly string[],
   values: Values,
 ): string[] {
@@ -64,6 +71,14 @@ export function obstaclesInStatus(
     obstacles.push(
       'The snapshots of the application may be incomplete, so a restart could lose data. First follow ' +
         '"Unfinished snapshots" in docs/reference/applications.md.',
+    );
+  }
+  const { pending_bytes = 0, max_pending_bytes } = alarms ?? {};
+  const has_default = max_pending_bytes === EARLIER_MAX_PENDING_BYTES && !values.has('max-pending-bytes');
+  if (has_default && pending_bytes >= MAX_PENDING_SHARE * MAX_PENDING_BYTES) {
+    obstacles.push(
+      `Pending alarms and calls have ${pending_bytes} bytes, and by default the new release refuses writes at ` +
+        `${MAX_PENDING_BYTES}. Add the setting "max-pending-bytes: ${EARLIER_MAX_PENDING_BYTES}" on all nodes.`,
     );
   }
   if (rollout !== undefined) {

@@ -27,6 +27,19 @@ describe('the check of a running node before an upgrade', () => {
     expect(obstacles({ kept: { bytes: 0, unreplicated } })).to.include('/srv/a.db, /srv/b.json');
   });
 
+  it('names pending alarms and calls that fit only the earlier default of their limit', () => {
+    const pending = (mib: number, limit_mib: number, values = new Map<string, string[]>()): string => {
+      const alarms = { pending_bytes: mib * 2 ** 20, max_pending_bytes: limit_mib * 2 ** 20 };
+      return obstaclesInStatus({ alarms } as object, [], values).join();
+    };
+    expect(pending(70, 256)).to.include('"max-pending-bytes: 268435456"');
+    expect(pending(60, 256)).to.include('refuses writes');
+    expect(pending(10, 256)).to.equal('');
+    expect(pending(70, 256, new Map([['max-pending-bytes', ['268435456']]]))).to.equal('');
+    expect(pending(70, 512), 'a limit from the environment').to.equal('');
+    expect(pending(60, 64), 'a node that already has the new default').to.equal('');
+  });
+
   it('names doubtful snapshots, and an unfinished rollout', () => {
     expect(obstaclesInStatus({}, ['app-snapshot'], new Map()).join()).to.include('a restart could lose data');
     expect(obstacles({ rollout: { state: 'ready' } })).to.include('Finish that rollout');
