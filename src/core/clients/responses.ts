@@ -133,7 +133,8 @@ function failSkipped(
   request: Request,
   entry: Entry,
 ): void {
-  const text = `entry ${entry} was skipped because it crashed the application; request ${request.no} had no effect`;
+  const subject = isKeyId(request.id) ? 'the request' : `request ${request.no}`;
+  const text = `entry ${entry} was skipped because it crashed the application; ${subject} had no effect`;
   fail(agent, out, connection, request, 'skipped', text, entry);
 }
 
