@@ -1,8 +1,10 @@
 import { existsSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
+import { pathToFileURL } from 'node:url';
 import { expect } from 'chai';
 import { makeKeyFile } from '../../../src/keys/key-file.js';
+import { caughtUp } from '../../backup/continuous/support.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../../support/cluster-hooks.js';
 import { itSlow } from '../../support/depth.js';
 import { PROJECT } from '../../support/process.js';
@@ -58,6 +60,31 @@ describe('integration: inspecting the entries and the state of an application', 
     expect((await all.command(...restore)).stderr).to.include('but the active one is');
     expect((await all.command(...restore, ...VERSION)).stdout).to.include(`the state after entry ${entry}.`);
     expect(accountsIn(earlier)).to.deep.equal(['ann']);
+  });
+
+  it('exports the latest and an earlier state from a continuous backup', async () => {
+    const all = await cluster({ nodes: 1, starting: [] });
+    const node = all.nodes[0]!;
+    const url = pathToFileURL(join(all.directory, 'store')).href;
+    await node.start('--app', APP, ...VERSION, '--backup-to', url, '--backup-unencrypted');
+    const client = all.client();
+    await client.request('count');
+    // A later first snapshot would hide the earlier state.
+    await node.process.logged('snapshot');
+    const { entry } = await client.request('open ann');
+    await client.request('open bob');
+    await caughtUp(node);
+    await node.kill();
+
+    const exported = async (name: string, ...flags: readonly string[]): Promise<unknown[]> => {
+      const file = join(all.directory, name);
+      const restore = ['restore', url, '--state', file, '--app', APP, ...VERSION, ...flags];
+      const { code, stderr } = await all.command(...restore);
+      expect(code, stderr).to.equal(0);
+      return accountsIn(file);
+    };
+    expect(await exported('latest.db')).to.deep.equal(['ann', 'bob']);
+    expect(await exported('earlier.db', '--entry', String(entry))).to.deep.equal(['ann']);
   });
 
   itSlow('needs the role app, and names the start of a compacted log', async () => {
