@@ -194,7 +194,7 @@ class Connection(asyncio.Protocol):
 
     def _flush(self) -> None:
         output, self._output = self._output, []
-        if output and self._transport is not None and not self._over and not self._transport.is_closing():
+        if output and self._transport is not None and not self._over:
             self._transport.write(b"".join(output))
 
     def drop(self) -> None:
@@ -226,5 +226,7 @@ class Connection(asyncio.Protocol):
     def _end(self, reason: str) -> None:
         if self._over:
             return
+        # Some event loops reject a write to a transport that has closed.
+        self._output = []
         self.drop()
         self.on_closed(reason)
