@@ -137,7 +137,7 @@ export class Sandbox {
         request: (...args: Parameters<Bucket['request']>) => this.host.bucket.request(...args),
       },
       'node:https': { Agent: Object },
-      'node:net': { isIP, isIPv4, isIPv6, BlockList },
+      'node:net': { Socket: refuse, isIP, isIPv4, isIPv6, BlockList },
       'node:tls': {},
       'node:dgram': {},
       'node:dns/promises': { lookup: (address: string) => Promise.resolve([{ address }]) },

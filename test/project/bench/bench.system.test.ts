@@ -266,7 +266,7 @@ describe('bench', function () {
     expect(error)
       .to.be.an('error')
       .with.property('message')
-      .that.matches(/"fast"; valid names are peers, first-write, /);
+      .that.matches(/"fast"; valid names are peers, interfaces, /);
   });
 
   itSlow('reports the time to the first write of a new cluster', async () => {

@@ -430,7 +430,7 @@ for (const probe of PROBES) {
 
     if (probe.name === 'Python') {
       it('exits instead of responding on a machine without time zones', async () => {
-        const [python = '', ...script] = probe.command;
+        const [python, ...script] = probe.command;
         const variables = [`PAXOSD_APP_DIR=${site.path('')}`, 'PYTHONTZPATH='];
         // Without the site packages, the package tzdata is missing too.
         const run = await startApp('env', ...variables, python, '-S', ...script, '[]');
