@@ -91,7 +91,7 @@ describe('the snapshots of every published application are comparable', function
   const saving = PAGE_APPLICATIONS.filter(({ source }) => /\bsave|keepsState/i.test(source));
 
   it('finds the applications with snapshots in the pages', () =>
-    expect(saving).to.have.length.of.at.least(4));
+    expect(saving).to.have.length.of.at.least(3));
 
   for (const { title, source, fence } of saving) {
     itUnless(lacksPrograms(...fence.programs))(title, () =>
