@@ -13,6 +13,9 @@ const MIN_BATCH_SIZE = 16;
 const MAX_BATCH_SIZE = 64;
 const FAST_BATCH_MS = 3;
 
+/** A batch ends once its values have this total length, because they are encoded in one tick. */
+const MAX_BATCH_LENGTH = 1024 * 1024;
+
 /**
  * The pause after a batch is this multiple of its duration, so watches use at most a quarter of the
  * application's time.
@@ -130,13 +133,19 @@ export class WatchPoller {
 
   #due(committed: Entry): string[] {
     const due: string[] = [];
-    for (const value of this.#wanted) {
-      if (due.length >= this.#batch_size) break;
+    let length = 0;
+    const isFull = (): boolean => due.length >= this.#batch_size || length >= MAX_BATCH_LENGTH;
+    const add = (value: string): void => {
       due.push(value);
+      length += value.length;
+    };
+    for (const value of this.#wanted) {
+      if (isFull()) break;
+      add(value);
     }
     for (const [value, submitted_at] of this.#watched) {
-      if (submitted_at >= committed || due.length >= this.#batch_size) break;
-      if (!this.#wanted.has(value)) due.push(value);
+      if (submitted_at >= committed || isFull()) break;
+      if (!this.#wanted.has(value)) add(value);
     }
     return due;
   }

@@ -429,6 +429,21 @@ describe('resource limits of watches', () => {
     expect([client.newMessages, node.watches.size]).to.eql([[], 1]);
   });
 
+  it('repeats long reads in smaller batches, and omits none', () => {
+    const node = new FakeNode();
+    const client = new FakeClient(1);
+    for (let no = 1; no <= 6; no++) node.take(client, watch(String(no).padEnd(600_000, 'x'), no));
+    const batches = [0, 1, 2, 3, 4].map(() => {
+      // The first watch has a read index of its own, and the others share the next.
+      node.confirm(5);
+      const values = node.answer(5, () => 'ok');
+      node.pass(10);
+      return values.map((value) => value[0]).join('');
+    });
+    expect(batches.join('')).to.equal('123456');
+    expect(Math.max(...batches.map(({ length }) => length))).to.equal(2);
+  });
+
   it('sends a large change over several event loop turns, and only the latest result to clients still waiting', () => {
     const { node, clients } = watched(30);
     const lengths = (): number[] => clients.map(({ received }) => received.length);
