@@ -50,6 +50,8 @@ export class StateChecker {
   readonly #condemned = new Map<number, Node['incarnation']>();
   /** The nodes that have served a write from their present edit. */
   readonly #served = new Set<number>();
+  /** The edits that a leader has received, and that change every response, including those to alarms. */
+  readonly #revealed = new Set<string>();
   /** Kills the edited node at some step of its repair. */
   #kill: (() => void) | undefined;
 
@@ -69,6 +71,7 @@ export class StateChecker {
     for (const node of [targets].flat()) {
       databaseOf(node)?.edit(name);
       this.#edits.set(node.index, (this.#edits.get(node.index) ?? new Set<string>()).add(name));
+      if (node === leader && kind === 'revealed') this.#revealed.add(name);
       counters.add(`fault: state ${kind} on ${node === leader ? 'the leader' : 'a follower'}`);
       trace.note('edit', node.index, name);
       if (kill_after_ms === undefined) continue;
@@ -140,7 +143,9 @@ export class StateChecker {
   /** Call before a node's database is replaced by a snapshot with this hidden table. */
   onLoad(node: number, hidden: string): void {
     const replaced = this.#editOf(node);
-    if (this.#served.has(node) && replaced !== undefined && !this.#hasSetAside(node, replaced)) {
+    // The response to an alarm counts as served too, because it can make calls.
+    const has_served = this.#served.has(node) || this.#revealed.has(replaced ?? '');
+    if (has_served && replaced !== undefined && !this.#hasSetAside(node, replaced)) {
       this.has_lost_served_edit = true;
       mustHold(
         !this.#isRepairing(node),
