@@ -52,6 +52,8 @@ export class StateChecker {
   readonly #served = new Set<number>();
   /** The edits that a leader has received, and that change every response, including those to alarms. */
   readonly #revealed = new Set<string>();
+  /** The entries whose response any node has sent to a client. */
+  readonly #answered = new Set<number>();
   /** Kills the edited node at some step of its repair. */
   #kill: (() => void) | undefined;
 
@@ -130,10 +132,14 @@ export class StateChecker {
     return hidden === '' || this.world.plan.audits?.random_one_of !== undefined ? undefined : hidden;
   }
 
-  /** Call when a node sends a client the application's response. */
-  onResponse(node: number, is_write: boolean): void {
+  /** Call when a node sends a client the application's response. `written` is the entry, unless it is a read. */
+  onResponse(node: number, written: number | undefined): void {
+    const is_write = written !== undefined;
+    // A retry must get the response that was sent before, from whichever state that came.
+    const is_repeated = is_write && this.#answered.has(written);
+    if (is_write) this.#answered.add(written);
     mustHold(
-      !this.#condemned.has(node),
+      is_repeated || !this.#condemned.has(node),
       '23 containment',
       () => `node ${node} serves a state that it has found wrong`,
     );
@@ -145,10 +151,11 @@ export class StateChecker {
     const replaced = this.#editOf(node);
     // The response to an alarm counts as served too, because it can make calls.
     const has_served = this.#served.has(node) || this.#revealed.has(replaced ?? '');
-    if (has_served && replaced !== undefined && !this.#hasSetAside(node, replaced)) {
-      this.has_lost_served_edit = true;
+    if (has_served && replaced !== undefined) {
+      const is_repairing = this.#isRepairing(node);
+      if (!is_repairing) this.has_lost_served_edit = true;
       mustHold(
-        !this.#isRepairing(node),
+        !is_repairing || this.#hasSetAside(node, replaced),
         '23 repair',
         () => `node ${node} destroys the only copy of "${replaced}"`,
       );

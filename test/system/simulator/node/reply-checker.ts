@@ -80,7 +80,7 @@ export class ReplyChecker {
     const { world, machine } = this.process;
     if (message.type !== MessageType.ClientResponse || message.request.noset) return message;
     if (world.plan.audits === undefined) return message;
-    world.states.onResponse(machine.index, message.read !== true);
+    world.states.onResponse(machine.index, message.read === true ? undefined : message.entry);
     return { ...message, value: textOf(message.value).replace(WRONG_RESPONSE, '') };
   }
 
