@@ -404,6 +404,10 @@ export class Audits implements Auditor, SnapshotAudits {
     return this.#repair.finding !== undefined;
   }
 
+  get is_condemned(): boolean {
+    return this.#repair.is_condemned;
+  }
+
   get differs_at(): Entry | undefined {
     return this.#repair.differs_at;
   }

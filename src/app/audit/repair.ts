@@ -71,6 +71,8 @@ export class Repair {
   readonly #stopping = new AbortController();
   /** The state that the current repair has set aside. */
   #set_aside: SetAsideState | undefined;
+  /** The run of the application whose sample last differed. */
+  #condemned_run: number | undefined;
   /** The challenge of a response that this leader is replaying, and the process that it has replaced. */
   #replay: { readonly end: Entry; readonly replaced_run: number } | undefined;
   #checked: CheckedState;
@@ -135,6 +137,10 @@ export class Repair {
     const doubt = this.#blocking_doubt;
     const is_last_resort = (): boolean => this.#leads && this.#successor === undefined;
     return doubt && doubtCondition(doubt, this.#finding?.detail ?? '', is_last_resort());
+  }
+
+  get is_condemned(): boolean {
+    return this.#condemned_run === this.parts.application.runs && this.finding !== undefined && this.#leads;
   }
 
   get #leads(): boolean {
@@ -236,6 +242,7 @@ export class Repair {
       may_challenge: verdict?.is_verified === false && !this.#has_adopted,
       is_challenged: false,
     };
+    this.#condemned_run = this.parts.application.runs;
     this.#setFinding(finding);
     this.#preserve = () => this.#setAside(draft, finding);
   }

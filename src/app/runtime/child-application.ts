@@ -213,6 +213,7 @@ export class ChildApplication extends Application {
       check: this.answers,
       driver,
       hasFinding: () => this.auditor?.has_finding === true,
+      isCondemned: () => this.auditor?.is_condemned === true,
       version,
       done,
       reload,

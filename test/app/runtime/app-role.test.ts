@@ -29,6 +29,7 @@ class Harness {
           ...common,
           check: new ResponseCheck(record),
           hasFinding: () => false,
+          isCondemned: () => false,
           onDiverged: () => undefined,
         },
         log: () => undefined,

@@ -75,6 +75,11 @@ describe('simulated audits', function () {
     expect(counters.get('operator accepted a lost state')).to.equal(1);
   });
 
+  it('withhold a response that the leader computes after it has been outvoted', async () => {
+    const counters = await expectSuccess(generateAuditPlan(444));
+    expect(counters.get('fault: state edited on the leader')).to.equal(1);
+  });
+
   itSlow(`keep their properties over ${SEEDS} seeds`, async () => {
     for (let seed = 1; seed <= SEEDS; seed++) await expectSuccess(generateAuditPlan(seed));
   });

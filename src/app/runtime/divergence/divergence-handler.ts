@@ -9,6 +9,8 @@ export interface DivergenceHandlerOptions {
   readonly driver: { dispatch(event: Event): void };
   /** Whether an audit has put the application's state in doubt. */
   readonly hasFinding: () => boolean;
+  /** Whether clients could be waiting for the responses of a state that is known to be wrong. */
+  readonly isCondemned: () => boolean;
   /** The connected application has processed all entries below this one. */
   readonly done: () => Entry | undefined;
   /** The local application version, if known. */
@@ -85,7 +87,9 @@ export class DivergenceHandler {
    * actions.
    */
   passes(entry: Entry, answer: Value | undefined, actions_digest = 0): boolean {
-    const { check } = this.#options;
+    const { check, isCondemned } = this.#options;
+    // The entry was sent before the finding. Its client gets the response of the rebuilt state or of the next leader.
+    if (isCondemned()) return false;
     this.#conclude(check.verify(entry, answer, actions_digest));
     // This run may have matched at the entry where the previous one diverged. The core has yet to receive this response.
     if (this.#is_doubted && this.#updateDoubt()) this.#offer(entry);

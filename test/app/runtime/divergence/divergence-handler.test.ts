@@ -27,6 +27,7 @@ class Harness {
         },
       },
       hasFinding: () => this.has_finding,
+      isCondemned: () => false,
       done: () => entry(sent.length),
       version: () => undefined,
       reload: () => this.done.push('restarts'),
