@@ -140,7 +140,7 @@ export class Repair {
   }
 
   get is_condemned(): boolean {
-    return this.#condemned_run === this.parts.application.runs && this.finding !== undefined && this.#leads;
+    return this.#condemned_run === this.parts.application.runs && this.finding !== undefined;
   }
 
   get #leads(): boolean {

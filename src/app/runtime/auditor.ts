@@ -7,7 +7,7 @@ export interface Auditor {
   readonly limit: Entry | undefined;
   /** Whether its state has differed, and no audit has found it equal since. */
   readonly has_finding: boolean;
-  /** Whether this node leads, and still runs the process whose state an audit has found wrong. */
+  /** Whether this node still runs the process whose state an audit has found wrong. */
   readonly is_condemned: boolean;
   /** The entry at which its state or its response differs, if it must not serve clients for that reason. */
   readonly differs_at: Entry | undefined;

@@ -9,7 +9,7 @@ export interface DivergenceHandlerOptions {
   readonly driver: { dispatch(event: Event): void };
   /** Whether an audit has put the application's state in doubt. */
   readonly hasFinding: () => boolean;
-  /** Whether clients could be waiting for the responses of a state that is known to be wrong. */
+  /** Whether the responses come from a state that is known to be wrong. */
   readonly isCondemned: () => boolean;
   /** The connected application has processed all entries below this one. */
   readonly done: () => Entry | undefined;
@@ -89,6 +89,7 @@ export class DivergenceHandler {
   passes(entry: Entry, answer: Value | undefined, actions_digest = 0): boolean {
     const { check, isCondemned } = this.#options;
     // The entry was sent before the finding. Its client gets the response of the rebuilt state or of the next leader.
+    // A follower drops it too, because the core would cache it and send it to a client that retries in a later term.
     if (isCondemned()) return false;
     this.#conclude(check.verify(entry, answer, actions_digest));
     // This run may have matched at the entry where the previous one diverged. The core has yet to receive this response.
