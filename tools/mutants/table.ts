@@ -556,6 +556,10 @@ export const PROTOCOL_MUTANTS = {
       'if ($on && from === state.election.leader && unanswered_from !== undefined) state.clients.reads.first_index ??= peer.committed; $&',
     ],
   ],
+  index_unrequested: [
+    'A node that has crashed requests no read index, and so does not learn its unanswered index.',
+    ['app/upgrade/versions', 'if (may_request &&', '$& !$on &&'],
+  ],
   learners_unconsulted: [
     'A new version may change entries whose results a learner has shown to a reader.',
     ['app/upgrade/versions', 'application.features.serves_reads !== true', '$& || $on'],

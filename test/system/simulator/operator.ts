@@ -18,6 +18,12 @@ const POLL_INTERVAL_MS = 1_000;
 /** A fault this long before the last response may still have prevented an orderly stop. */
 const AFTEREFFECT_MS = 2_000;
 
+/**
+ * A node that has crashed learns which entries it cannot have responded to from a read index. It requests one
+ * after the leader's greeting, which may follow that leader's first response by a poll interval of 100 ms.
+ */
+const READ_INDEX_MS = 200;
+
 /** An outage that needs more remedies in a row was given advice that does not work. */
 const MAX_REMEDIES = 2;
 
@@ -36,12 +42,15 @@ export class Operator {
   #served_ms = -Infinity;
   /** The remedies since then. */
   #remedies = 0;
+  /** Time of the first response to a write after a node has recovered from a crash. */
+  #resumed_ms = -Infinity;
   /** A separate random stream, so that it does not affect the others. */
   readonly #random: Random;
 
   constructor(private readonly world: World) {
     this.#random = new Random(world.plan.seed, 'operator');
     world.checker.onAcknowledged = () => {
+      if (world.recovered_ms > this.#served_ms) this.#resumed_ms = world.schedule.now_ms;
       this.#served_ms = world.schedule.now_ms;
       this.#remedies = 0;
       world.crashed_at = undefined;
@@ -187,16 +196,16 @@ export class Operator {
 
   /** Whether the fault model allows paxosd to wait for the operator. */
   #isExempt(nodes: readonly Node[], reason: string): boolean {
-    const { plan, disturbed_ms, crashed_at } = this.world;
+    const { plan, disturbed_ms, recovered_ms, crashed_at } = this.world;
     if (plan.snapshots === undefined || disturbed_ms > this.#served_ms - AFTEREFFECT_MS) return true;
     // The application's own crash has ended the last process before it could save its state.
     const isSaved = ({ disk }: Node): boolean =>
       disk.durableSnapshots.some(({ entry }) => entry === crashed_at);
     if (crashed_at !== undefined && !nodes.some(isSaved)) return true;
     // No process has a response to a poison request, and a lost or crashed member cannot deny having sent one.
-    const mayHaveResponded = ({ retired, recovered_ms }: Node): boolean =>
-      retired || recovered_ms > this.#served_ms;
-    return this.#isPoisoned(reason) && nodes.some(mayHaveResponded);
+    const may_lack_index =
+      recovered_ms > this.#served_ms || this.#served_ms < this.#resumed_ms + READ_INDEX_MS;
+    return this.#isPoisoned(reason) && (may_lack_index || nodes.some(({ retired }) => retired));
   }
 
   /** Whether the active version crashes at the entry that the message names. */

@@ -21,6 +21,7 @@ const REGRESSIONS = {
   'a leader that stops at the start of its term leaves no request in doubt': 2052,
   'a standby that is transferring leadership activates no version': 5413,
   'a crashing request has a remedy if a member recovers from a crash after it': 3780,
+  'a crashing request has a remedy if it precedes the read index of a member that has crashed': 266,
 };
 
 const SEEDS = EVERY ? 200 : 4;
@@ -93,6 +94,19 @@ const LAGGING_CANDIDATE: Plan = {
     ...{ ask_again: 0, query: 0, leave: 0, half_close: 0, long_values: false },
   },
   versions: { rules: [{ salt: 0, one_of: 1 }], deaths: 0, heals_all: true },
+};
+
+/** All nodes are killed. They return, and serve clients for seconds before a request crashes the application. */
+const LATE_POISON: Plan = {
+  ...{ seed: 1, nodes: 3, has_app: true, prehistory: 0, duration_ms: 12_000, timers_first: 0, skew: 0 },
+  ...{ network: CALM_NETWORK, disk: CALM_DISK },
+  actions: [{ kind: 'version', node: 'all', version: 0, how: 'kill', down_ms: 500, at_ms: 2_500 }],
+  clients: {
+    ...{ count: 2, depth: 1, think_ms: 200, patience_ms: 3_000, reads: 0 },
+    ...{ ask_again: 0, query: 0, leave: 0, half_close: 0, long_values: false },
+  },
+  snapshots: { log_bytes: 1e9, state_bytes: 100, failures: 0 },
+  versions: { rules: [{ salt: 0, one_of: 1 }], deaths: 0, heals_all: true, deadly_one_of: 100 },
 };
 
 /** Turns the last of four nodes into a learner. */
@@ -198,6 +212,17 @@ describe('simulated stops and application upgrades', function () {
   itWithMutants('reveal the mutant candidate_index_adopted', async () => {
     const { failure } = await withMutantAsync('candidate_index_adopted', () => simulate(LAGGING_CANDIDATE));
     expect(failure?.kind).to.equal('15 unanswered');
+  });
+
+  it('a crashing request can be skipped once the members that have crashed have a read index', async () => {
+    const { failure, counters } = await simulate(LATE_POISON);
+    expect(failure?.message).to.equal(undefined);
+    expect(counters.get('entries skipped')).to.be.at.least(1);
+  });
+
+  itWithMutants('reveal the mutant index_unrequested', async () => {
+    const { failure } = await withMutantAsync('index_unrequested', () => simulate(LATE_POISON));
+    expect(failure?.kind).to.equal('outage');
   });
 
   it('a new version changes no result that a learner has shown', async () => {

@@ -244,6 +244,7 @@ const ELSEWHERE: Readonly<Partial<Record<Mutant, string>>> = {
   claim_ignores_activation: 'test/system/simulator/upgrades.test.ts',
   stale_reads_unguarded: 'test/system/simulator/upgrades.test.ts',
   candidate_index_adopted: 'test/system/simulator/upgrades.test.ts',
+  index_unrequested: 'test/system/simulator/upgrades.test.ts',
   learners_unconsulted: 'test/system/simulator/upgrades.test.ts',
   admits_before_start: 'test/system/simulator/upgrades.test.ts',
   done_saves_nothing: 'test/system/simulator/upgrades.test.ts',

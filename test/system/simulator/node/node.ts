@@ -70,8 +70,6 @@ export class Node implements Listener, Machine, CheckedNode {
   snapshot_damaged = false;
   /** It has detected damage in its journal and no longer takes part. */
   refused = false;
-  /** When the node last started after a crash. It cannot know which responses it has sent until then. */
-  recovered_ms = -Infinity;
   /** Stands for the start record in a real node's journal. */
   #has_started = false;
   /** The version of the application's installed files. */
@@ -263,7 +261,7 @@ export class Node implements Listener, Machine, CheckedNode {
     boot.session.dies_at_share = this.#random.next();
     this.dies_after = undefined;
     this.#boot = boot;
-    if (this.#has_crashed) this.recovered_ms = this.world.schedule.now_ms;
+    if (this.#has_crashed) this.world.recovered_ms = this.world.schedule.now_ms;
     this.#has_crashed = false;
     this.world.stir();
     this.#recover(boot)

@@ -48,6 +48,8 @@ export class World {
   step_fault: StepFault | undefined;
   /** The end of the latest fault. Orderly stops and installations are not faults. */
   disturbed_ms = -Infinity;
+  /** When a node last started after a crash. It cannot know which responses it has sent until then. */
+  recovered_ms = -Infinity;
   /** The entry at which an application has crashed since the last response, if any. */
   crashed_at: number | undefined;
   /** The last time at which a node began or ended an orderly stop, and how many are in one now. */
