@@ -292,6 +292,13 @@ describe('simulated clusters', function () {
     },
   );
 
+  it('recover from a damaged snapshot of a cutover with the member that has the other copy', async () => {
+    const result = await simulate(generatePlan(875));
+    await expectClean(result);
+    expect(result.counters.get('version cutovers')).to.be.at.least(1);
+    expect(result.counters.get('snapshots: snapshot-damaged')).to.equal(2);
+  });
+
   for (const name of readdirSync(REGRESSIONS).filter((each) => each.endsWith('.json'))) {
     it(`pass the regression plan ${name}`, async () => {
       const plan = JSON.parse(readFileSync(new URL(name, REGRESSIONS), 'utf8')) as Plan;

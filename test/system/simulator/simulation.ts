@@ -1,4 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
+import { mayBegin, type ActiveVersion } from '../../../src/core/types/app-version.js';
+import { entry as entryOf } from '../../../src/core/types/ids.js';
 import { indexOf } from '../../../src/core/types/membership.js';
 import type { StepRecorder } from '../../../tools/replay/step-recorder.js';
 import { Nemesis } from './nemesis.js';
@@ -25,6 +27,7 @@ import { Random } from './world/random.js';
 import { Schedule } from './world/schedule.js';
 import { addresses, World } from './world/world.js';
 import { LONGEST_DELAY_MS } from './world/bucket.js';
+import type { DurableSnapshot } from './world/disk.js';
 import { FIREWALLS, LinkChecks, REPLACEMENT_MS, type Firewall } from './world/link-checks.js';
 
 /** After healing, the cluster has this long to agree on a leader and a log and to complete all requests. */
@@ -278,14 +281,15 @@ class Simulation {
 
   /** Heals a random majority, keeps the rest down, and waits until the cluster has converged and is idle. */
   async #livenessPhase(): Promise<void> {
-    const { schedule, network, random, trace } = this.#world;
+    const { schedule, network, random, trace, checker } = this.#world;
     const heals_all = this.plan.versions?.heals_all === true || this.plan.links !== undefined;
     const intact = this.#nodes.filter(
       ({ damaged, refused, retired }) => !damaged && !refused && !(heals_all && retired),
     );
     const living = heals_all ? intact.length : random.integer(this.#nemesis.leastLiving, intact.length);
     if (hasLastingFaults(this.plan)) this.#world.disturb();
-    const majority = new Set(random.shuffle(intact).slice(0, living));
+    const chosen = random.shuffle(intact).slice(0, living);
+    const majority = new Set(hasLostStartingState(chosen, checker.model.active_version) ? intact : chosen);
     trace.note('heal', [...majority].map(({ index }) => index).join(','));
     this.#world.calm = true;
     this.#world.clocks.clear();
@@ -527,6 +531,20 @@ class Simulation {
 function hasLastingFaults({ network, snapshots, odd_answers = 0 }: Plan): boolean {
   const { failures = 0, refusals = 0 } = snapshots ?? {};
   return !isDeepStrictEqual(network, CALM_NETWORK) || failures + refusals + odd_answers > 0;
+}
+
+/**
+ * Whether injected damage has left these nodes no snapshot from which the active version can start. A cutover
+ * stores one on a majority, and no older snapshot replaces it. A node that has lost its copy is therefore not
+ * healthy until it has fetched another, and the others need a further member.
+ */
+function hasLostStartingState(nodes: readonly Node[], active: ActiveVersion | undefined): boolean {
+  if (active === undefined || (active.from ?? 0) === 0) return false;
+  const isUsable = ({ entry }: DurableSnapshot): boolean => mayBegin(active, entryOf(entry));
+  const lost = nodes.flatMap(({ damaged_snapshots }) => damaged_snapshots).filter(isUsable);
+  const lost_files = new Set(lost.flatMap(({ files }) => files));
+  const stored = nodes.flatMap(({ disk }) => disk.durableSnapshots).filter(isUsable);
+  return lost.length > 0 && stored.every(({ files }) => files.some((file) => lost_files.has(file)));
 }
 
 function votersOf(node: Node): readonly number[] {

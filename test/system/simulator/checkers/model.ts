@@ -1,5 +1,7 @@
+import type { ActiveVersion } from '../../../../src/core/types/app-version.js';
 import { configurationOf, KEYS_FORMAT } from '../../../../src/core/types/configuration.js';
 import { isNoOp, type Decree } from '../../../../src/core/types/decree.js';
+import { entry as entryOf } from '../../../../src/core/types/ids.js';
 import { MAX_NUMBERS_PER_SESSION, MAX_SESSIONS } from '../../../../src/core/types/limits.js';
 import { isKeyId } from '../../../../src/core/types/message.js';
 import { textOf } from '../../../../src/core/types/value.js';
@@ -33,6 +35,8 @@ export class LogModel {
   /** The executed keyed requests as `[ID:NO, entry]`, once the log allows them. No run is long enough to drop one. */
   keys: [string, number][] | undefined;
   readonly responses: ExpectedResponses;
+  /** The last version change in the log. */
+  active_version: ActiveVersion | undefined;
   /** Absent if the application requests no alarms. */
   alarms: Alarms | undefined;
   /** Some node has compacted the entries below this, and no longer knows their values. */
@@ -110,7 +114,10 @@ export class LogModel {
     const { draw } = this.responses;
     if (executed) this.alarms?.record(this.length - 1, time_ms, (entry_ms) => alarmsOf(draw, entry_ms));
     const { version, skip } = app;
-    if (version !== undefined) this.responses.change({ ...app, version });
+    if (version !== undefined) {
+      this.active_version = { ...app, version, at: entryOf(this.length - 1) };
+      this.responses.change(this.active_version);
+    }
     if (skip !== undefined) this.#skip(skip);
   }
 

@@ -21,7 +21,7 @@ import type { JournalStart } from '../checkers/compaction.js';
 import { mustHold } from '../report/failure.js';
 import { damage, damageSnapshot, corrupt, CORRUPTIONS, mustBePrefix, type Damage } from '../world/damage.js';
 import { CALM_HOST, DiskSession, type DiskFault, type DiskHost } from '../world/disk-session.js';
-import { Disk, DIRECTORY } from '../world/disk.js';
+import { Disk, DIRECTORY, type DurableSnapshot } from '../world/disk.js';
 import type { PeerGreeting, Listener, StreamEnd } from '../world/network.js';
 import { Random } from '../world/random.js';
 import { addresses, type World } from '../world/world.js';
@@ -66,8 +66,8 @@ export class Node implements Listener, Machine, CheckedNode {
   retired = false;
   /** Durable bytes were corrupted, and the node has not started since. */
   damaged = false;
-  /** A snapshot was corrupted, which the node must tolerate. */
-  snapshot_damaged = false;
+  /** The snapshots that were corrupted, which the node must tolerate. */
+  readonly damaged_snapshots: DurableSnapshot[] = [];
   /** It has detected damage in its journal and no longer takes part. */
   refused = false;
   /** Stands for the start record in a real node's journal. */
@@ -357,9 +357,9 @@ export class Node implements Listener, Machine, CheckedNode {
     const first = this.incarnation?.state.learner.first ?? Infinity;
     this.crash(this.#random.chance(0.5));
     if (how === 'snapshot') {
-      const done = damageSnapshot(this.disk, first, this.#random);
-      trace.note('damage', this.index, how, done);
-      this.snapshot_damaged ||= done;
+      const snapshot = damageSnapshot(this.disk, first, this.#random);
+      trace.note('damage', this.index, how, snapshot !== undefined);
+      if (snapshot !== undefined) this.damaged_snapshots.push(snapshot);
       schedule.after(down_ms, () => this.start());
       return;
     }

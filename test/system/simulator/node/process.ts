@@ -4,7 +4,7 @@ import type { AgentState } from '../../../../src/core/state/state.js';
 import type { Driver } from '../../../../src/driver/driver.js';
 import type { Watches } from '../../../../src/driver/watches.js';
 import type { TimeSource } from '../../../../src/app/stream/log-time.js';
-import type { Disk } from '../world/disk.js';
+import type { Disk, DurableSnapshot } from '../world/disk.js';
 import type { World } from '../world/world.js';
 import type { Database } from './database.js';
 import type { TokenDatabase } from './token-database.js';
@@ -33,8 +33,8 @@ export interface Machine {
   readonly knows_version: boolean;
   /** Set if the application stores its state there. */
   readonly database: Database | TokenDatabase | undefined;
-  /** Whether one of its snapshots was corrupted. */
-  readonly snapshot_damaged: boolean;
+  /** Its snapshots that were corrupted. */
+  readonly damaged_snapshots: readonly DurableSnapshot[];
   /** File access for the application. */
   readFile(path: string): Promise<string>;
   writeFile(path: string, text: string): Promise<void>;

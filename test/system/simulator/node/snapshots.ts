@@ -58,7 +58,7 @@ export function openSnapshots(
       world.enter(() => {
         trace.note('snapshots', index, code, details?.['entry']?.toString(), text);
         counters.add(COUNTED[code] ?? `snapshots: ${code}`);
-        const is_expected = code !== 'snapshot-damaged' || machine.snapshot_damaged;
+        const is_expected = code !== 'snapshot-damaged' || machine.damaged_snapshots.length > 0;
         mustHold(is_expected, '3 durable', () => `node ${index}: ${text}`);
         if (code === 'snapshot') checker.onSnapshot(index, Number(details?.['entry']));
         if (details?.['is_verified'] === true) world.states.onVerified(index, Number(details['entry']));

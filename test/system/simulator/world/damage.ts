@@ -2,7 +2,7 @@ import type { JournalRecord } from '../../../../src/core/types/record.js';
 import { SECTOR_BYTES } from '../../../../src/journal/format.js';
 import { mustHold } from '../report/failure.js';
 import type { DiskFile } from './disk-file.js';
-import type { Disk } from './disk.js';
+import type { Disk, DurableSnapshot } from './disk.js';
 import type { Random } from './random.js';
 
 /**
@@ -48,15 +48,15 @@ export function damage(disk: Disk, how: Damage, random: Random): boolean {
   return true;
 }
 
-/** Flips a bit in the newest snapshot if an older one can replace it. Returns whether it did. */
-export function damageSnapshot(disk: Disk, first: number, random: Random): boolean {
+/** Flips a bit in the newest snapshot if the log continues from an older one too. Returns what it has damaged. */
+export function damageSnapshot(disk: Disk, first: number, random: Random): DurableSnapshot | undefined {
   const snapshots = disk.durableSnapshots.filter(({ entry }) => entry >= first);
   const newest = snapshots.at(-1);
-  if (newest === undefined || snapshots.length < 2) return false;
+  if (newest === undefined || snapshots.length < 2) return undefined;
   const file = random.pick(newest.files);
   const at = random.below(file.length);
   file.damage(at, Buffer.of((file.bytes[at] ?? 0) ^ (1 << random.below(8))));
-  return true;
+  return newest;
 }
 
 /** Zeroes the tail of the last segment, as a crash would if those bytes were not durable. */
