@@ -81,7 +81,8 @@ export function beginUnifying(state: UpgradeState, view: View, round: number): T
   const fetchers = voters.filter(({ is_here, close }) => is_here && close !== undefined);
   const is_possible = view.unsupported === undefined && fetchers.length >= quorumSize(voters.length);
   if (!is_possible || app.ability !== 'can-save' || view.is_transferring) return undefined;
-  if (now_ms < state.retry_at_ms) return undefined;
+  // The pause would block the first time entry, without which the application can neither respond nor save.
+  if (app.lacks_time === true || now_ms < state.retry_at_ms) return undefined;
   const { version } = active;
   const phase: UnifyingPhase = { purpose: 'unify', name: 'draining', round, version, is_paused: false };
   return transition(state, { phase, calls: 'draining' }, { type: 'drain-calls' });
@@ -102,7 +103,8 @@ export function stepUnifying(
   switch (phase.name) {
     case 'draining':
       // An application that crashes at a request never drains, and the pause would block the skip of that entry.
-      if (view.app.ability === 'unable') return backToServing(state);
+      // Likewise, it would block the first time entry, which a restarted application may request.
+      if (view.app.ability === 'unable' || view.app.lacks_time === true) return backToServing(state);
       if (state.calls !== 'drained') return unchanged(state);
       if (!phase.is_paused) {
         return transition(

@@ -18,6 +18,7 @@ export type InspectedApp = Pick<
   | 'summary'
   | 'features'
   | 'applied'
+  | 'wants_time'
   | 'unsaved_crash'
   | 'unsaved_obstacle'
   | 'is_replaced'
@@ -37,6 +38,7 @@ export function localAppOf(
     ability: abilityOf(state, application, snapshots),
     saves: 'saves' in application.summary && application.summary.saves,
     applied: application.applied,
+    lacks_time: application.wants_time === true && state.learner.time === undefined,
     saved: snapshots.newest,
     is_small: snapshots.state_bytes <= SMALL_STATE_BYTES,
     crash: crashOf(state, application, snapshots),

@@ -87,6 +87,8 @@ export interface LocalApp {
   readonly saves: boolean;
   /** It has processed all entries below this one; undefined if it is not connected. */
   readonly applied: Entry | undefined;
+  /** True if it receives no entry, because it requests the cluster time and the log has none yet. */
+  readonly lacks_time?: boolean;
   /** The entry of this node's newest snapshot; 0 if there is none. */
   readonly saved: Entry;
   /** Whether its snapshot takes only milliseconds to write. */

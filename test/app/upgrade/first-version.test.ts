@@ -1,6 +1,11 @@
 import { expect } from 'chai';
-import { awaitsName, firstName } from '../../../src/app/upgrade/first-version.js';
-import type { LocalApp, View } from '../../../src/app/upgrade/state.js';
+import {
+  awaitsName,
+  beginUnifying,
+  firstName,
+  stepUnifying,
+} from '../../../src/app/upgrade/first-version.js';
+import type { LocalApp, UnifyingPhase, View } from '../../../src/app/upgrade/state.js';
 import { entry } from '../../../src/core/types/ids.js';
 import { withMutant } from '../../../tools/mutants/switches.js';
 import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
@@ -52,6 +57,39 @@ describe('the name of the first version', () => {
 
   itWithMutants('reveals the mutant name_is_final_at_once', () => {
     expect(withMutant('name_is_final_at_once', () => nameIn({ inherited: 1 }))).not.to.eql(PROVISIONAL);
+  });
+});
+
+describe('the replacement of a provisional name', () => {
+  const cluster = initialCluster(SETTING);
+  const { state } = cluster.machines[0]!;
+
+  function viewWith(lacks_time: boolean): View {
+    const view = viewOf(cluster, SETTING, 0);
+    const active = { version: 'old', is_provisional: true, at: entry(0) } as const;
+    return { ...view, active, app: { ...view.app, lacks_time } };
+  }
+
+  it('begins only after the first time entry, if the application waits for that', () => {
+    const begin = (view: View): string | undefined =>
+      beginUnifying(state, view, view.round!)?.state.phase.name;
+    expect(begin(viewWith(false))).to.equal('draining');
+    expect(begin(viewWith(true))).to.equal(undefined);
+  });
+
+  it('ends its pause if a restarted application waits for the first time entry', () => {
+    const round = cluster.round;
+    const phase: UnifyingPhase = {
+      purpose: 'unify',
+      name: 'draining',
+      round,
+      version: 'old',
+      is_paused: true,
+    };
+    const next = (view: View): string =>
+      stepUnifying({ ...state, phase, calls: 'drained' }, phase, { type: 'poll' }, view).state.phase.name;
+    expect(next(viewWith(false))).to.equal('draining');
+    expect(next(viewWith(true))).to.equal('serving');
   });
 });
 

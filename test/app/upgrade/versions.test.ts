@@ -53,7 +53,14 @@ class Harness {
       beforeBorrowing: () => Promise.resolve(),
       state,
       application: {
-        ...{ version: 'new', is_version_confirmed: true, is_standby: true, standby, is_fresh: false },
+        ...{
+          version: 'new',
+          is_version_confirmed: true,
+          wants_time: false,
+          is_standby: true,
+          standby,
+          is_fresh: false,
+        },
         ...{
           summary: { ...CONNECTED, obstacle: null },
           consumer: APPLICATION,
