@@ -139,15 +139,18 @@ export class MembershipChanges {
       is_present,
       behind,
       lag_ms = 0,
+      committed = Infinity,
       changes = Infinity,
       witness,
       ineligible,
     } = peers.peerState(index);
     // A basic member does not report its progress, so being reachable is enough.
     const answers = is_present && (behind ?? 0) < CAUGHT_UP_ENTRIES;
+    const { term } = state.proposer;
     return {
       answers,
       is_lagging: isLagging(lag_ms, state.config.heartbeat_ms),
+      lacks_inherited: term !== undefined && committed < term.gap + term.inherited.length,
       is_outdated: is_present && changes < this.#voters_change.no,
       is_unreachable: !is_present,
       is_witness: witness === true,

@@ -16,6 +16,11 @@ export interface MemberHealth {
   readonly answers: boolean;
   /** True if it has not shown that it has the entries that were committed a few seconds ago. */
   readonly is_lagging?: boolean;
+  /**
+   * True if it has not shown that it has the entries of earlier terms. They may be of any age although
+   * `is_lagging` is false, because the leader may have learnt of them late, or lost its commit index in a crash.
+   */
+  readonly lacks_inherited?: boolean;
   /** True if it is reachable, but has not applied the latest change of the voters. */
   readonly is_outdated?: boolean;
   /** The journal ID that it has presented; empty if there is none yet. */
@@ -80,6 +85,11 @@ function isCurrent({ answers, is_lagging }: MemberHealth): boolean {
   return answers && is_lagging !== true;
 }
 
+/** A promotion needs more evidence than `isRemovedFirst`, which must not react to the first reports of a term. */
+function isUpToDate(health: MemberHealth): boolean {
+  return isCurrent(health) && health.lacks_inherited !== true;
+}
+
 /**
  * The number of voters that must be current before another member becomes one. The new voter may fail
  * immediately, so they must form a quorum without it. That is impossible when growing from one voter to two.
@@ -104,7 +114,7 @@ export function notAppliedText({ id }: Member): string {
 function isCaughtUp(member: Member, healthOf: HealthLookup): boolean {
   const health = healthOf(member);
   const { journal, too_old, on_hold } = health;
-  return isCurrent(health) && journal !== '' && too_old === undefined && on_hold === undefined;
+  return isUpToDate(health) && journal !== '' && too_old === undefined && on_hold === undefined;
 }
 
 function copying({ id, address }: Member, { too_old, on_hold, is_unreachable, journal }: MemberHealth): Step {
@@ -123,7 +133,7 @@ function copying({ id, address }: Member, { too_old, on_hold, is_unreachable, jo
 function admission(membership: Membership, member: Member, healthOf: HealthLookup): Step {
   if (!isCaughtUp(member, healthOf)) return copying(member, healthOf(member));
   const voters = votersOf(membership);
-  const answering = voters.filter((voter) => isCurrent(healthOf(voter))).length;
+  const answering = voters.filter((voter) => isUpToDate(healthOf(voter))).length;
   const enough = neededForPromotion(voters.length);
   if (answering < enough) {
     const lagging = voters.find((voter) => healthOf(voter).answers && !isCurrent(healthOf(voter)));

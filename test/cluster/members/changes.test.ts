@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { newAgent } from '../../../src/core/agent.js';
 import type { AgentState } from '../../../src/core/state/state.js';
 import type { Event } from '../../../src/core/types/event.js';
-import { memberId, type AgentIndex } from '../../../src/core/types/ids.js';
+import { entry, memberId, type AgentIndex } from '../../../src/core/types/ids.js';
 import { changeMembers, type Member, type ConfiguredMembers } from '../../../src/core/types/membership.js';
 import type { Condition } from '../../../src/cluster/conditions/condition.js';
 import { MembershipChanges } from '../../../src/cluster/members/changes.js';
@@ -22,6 +22,7 @@ function changesOf(
   dispatch: (event: Event) => void = () => undefined,
   ineligible?: Condition,
   now_ms = (): number => 0,
+  committed?: readonly number[],
 ): MembershipChanges {
   return new MembershipChanges({
     whyNotReadmit: () => undefined,
@@ -33,12 +34,13 @@ function changesOf(
         is_present: present.includes(peer),
         idle_ms: 0,
         behind: 0,
+        committed: committed && entry(committed[peer] ?? 0),
         changes: 0,
         release: undefined,
         ineligible,
         version: undefined,
       }),
-      journalOf: () => '',
+      journalOf: (peer) => (committed === undefined ? '' : `j${peer}`),
       whyNotAll: (_format, isExempt) => (isExempt?.(1 as AgentIndex) === true ? undefined : OLD),
     },
     driver: { dispatch },
@@ -234,6 +236,25 @@ describe('membership changes', () => {
     })!;
     const changes = changesOf(state, [1, 2, 3], undefined, { code: 'disk-full', text: 'its disk is full' });
     expect(changes.blocked_by).to.equal('member 4 is not promoted yet: its disk is full');
+  });
+
+  it('promote no member while it, or a voter that the next election needs, lacks an inherited entry', () => {
+    const inherited = decree('x');
+    const one = new OneAgent(0, 3).campaign();
+    one.message(1, promise(0, 0, { length: 1, roundvalue: accepted_at(0, inherited) }));
+    one.message(1, accepted(0, 0, inherited));
+    const { learner } = one.state;
+    const { next, members } = learner.membership;
+    const joining: Member = { id: memberId(next), address: NEW_ADDRESS, journal: '', role: 'joining' };
+    learner.membership = changeMembers(learner.membership, {
+      next: next + 1,
+      members: [...members, joining],
+    })!;
+    const blockedBy = (...committed: number[]): string | undefined =>
+      changesOf(one.state, [1, 2, 3], undefined, undefined, undefined, committed).blocked_by;
+    expect(blockedBy(1, 1, 1, 0)).to.match(/^member 4 is catching up with the log; /);
+    expect(blockedBy(1, 1, 0, 1)).to.match(/^member 4 becomes a voter when 3 .* currently: 2$/);
+    expect(blockedBy(1, 1, 1, 1)).to.equal(undefined);
   });
 
   it('are incomplete while the leader still commits with the previous voters', () => {

@@ -65,6 +65,12 @@ describe('the next step of a membership change', () => {
     );
   });
 
+  it('does not remove a voter first only because it has not reported the entries of earlier terms', () => {
+    const replacing = membership('1 voter', '2 voter', '3 voter leaving 4', '4 joining');
+    const healthOf: HealthLookup = (one) => ({ ...lagging()(one), lacks_inherited: one.id === 3 });
+    expect(step(replacing, 1, healthOf)).to.match(/^member 4 becomes a voter /);
+  });
+
   it('removes a lagging voter of five first only if that unblocks its replacement', () => {
     const replacing = membership(
       '1 voter',

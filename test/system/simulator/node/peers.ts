@@ -156,7 +156,7 @@ export class SimulatedPeers implements MemberPeers, Pick<Peers, 'isConnected' | 
       journal,
       count,
       heard: heard.get(state.config.self),
-      reported: { ...reported, changes: membership.no, ...(pair && { ...pair, committed }) },
+      reported: { ...reported, committed, changes: membership.no, ...pair },
     });
     return true;
   }
