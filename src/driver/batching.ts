@@ -1,4 +1,5 @@
-import type { ClientId } from '../core/types/ids.js';
+import { NO_CLIENT, type ClientId } from '../core/types/ids.js';
+import { isKeyId } from '../core/types/message.js';
 import type { After } from '../common/platform.js';
 
 /**
@@ -13,6 +14,13 @@ const MAX_GATHERED = 64;
 /** Weight of the latest group in the moving average of returning clients. */
 const WEIGHT = 1 / 4;
 
+/** Every keyed request has another id, so their senders count as one client. */
+type Sender = ClientId | 'keyed';
+
+function senderOf(id: ClientId): Sender {
+  return isKeyId(id) ? 'keyed' : id;
+}
+
 /**
  * Decides whether delaying the next group is worthwhile. Most clients send their next request as soon as they
  * get a response. Without a delay they split into two sets, one waiting while the other is served. Each set
@@ -22,9 +30,9 @@ const WEIGHT = 1 / 4;
  */
 export class Batching {
   /** The number of each client's requests in the group in flight. The HTTP server is one client with many. */
-  #in_flight = new Map<ClientId, number>();
+  #in_flight = new Map<Sender, number>();
   /** The same for the last chosen group, less the requests that have been followed by another. */
-  #answered = new Map<ClientId, number>();
+  #answered = new Map<Sender, number>();
   #requests = 0;
   /** The requests of the last chosen group, and how many of them have been followed by another. */
   #expected = 0;
@@ -36,16 +44,20 @@ export class Batching {
   /** A request has arrived and waits for the next group. */
   onArrival(client: ClientId, now_ms: number): void {
     if (this.#returned === this.#expected || now_ms - this.#chosen_ms >= MAX_GATHER_MS) return;
-    const left = this.#answered.get(client) ?? 0;
+    const sender = senderOf(client);
+    const left = this.#answered.get(sender) ?? 0;
     if (left === 0) return;
-    this.#answered.set(client, left - 1);
+    this.#answered.set(sender, left - 1);
     this.#returned++;
   }
 
   /** A request is sent with the group that is now in flight. */
   onSent(client: ClientId): void {
+    // No client follows up on the leader's own entries, such as the time.
+    if (client === NO_CLIENT) return;
     this.#requests++;
-    if (this.#requests <= MAX_GATHERED) this.#in_flight.set(client, (this.#in_flight.get(client) ?? 0) + 1);
+    const sender = senderOf(client);
+    if (this.#requests <= MAX_GATHERED) this.#in_flight.set(sender, (this.#in_flight.get(sender) ?? 0) + 1);
   }
 
   /** The group in flight is chosen, and its clients are getting their responses. */

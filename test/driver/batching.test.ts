@@ -1,5 +1,6 @@
 import { expect } from 'chai';
-import { clientId } from '../../src/core/types/ids.js';
+import { clientId, NO_CLIENT } from '../../src/core/types/ids.js';
+import { CLIENT_IDS_PER_ROUND } from '../../src/core/types/message.js';
 import { Batching, MAX_GATHER_MS } from '../../src/driver/batching.js';
 
 const clients = (n: number, from = 1): number[] => Array.from({ length: n }, (_, i) => from + i);
@@ -105,5 +106,26 @@ describe('driver, batching of client requests', () => {
     round(batching, clients(1), now_ms);
     batching.onArrival(clientId(1), now_ms + 1);
     expect(batching.wait_ms(now_ms + 1)).to.equal(0);
+  });
+
+  it('does not wait for an entry of the leader, such as the time, which no client repeats', () => {
+    const batching = new Batching();
+    const now_ms = warmUp(batching, clients(1)) + 10;
+    round(batching, [NO_CLIENT, 1], now_ms);
+    batching.onArrival(clientId(1), now_ms + 1);
+    expect(batching.wait_ms(now_ms + 1)).to.equal(0);
+  });
+
+  it('waits for keyed requests, although each has another id', () => {
+    const batching = new Batching();
+    const keys = (batch: number): number[] => clients(10, 10 * batch).map((n) => n * CLIENT_IDS_PER_ROUND);
+    for (let batch = 1; batch <= 10; batch++) {
+      round(batching, keys(batch), 10 * batch);
+      for (const id of keys(batch + 1)) batching.onArrival(clientId(id), 10 * batch + 0.5);
+    }
+    round(batching, keys(11), 110);
+    expect(batching.wait_ms(110)).to.equal(MAX_GATHER_MS);
+    for (const id of keys(12)) batching.onArrival(clientId(id), 110.5);
+    expect(batching.wait_ms(110.5)).to.equal(0);
   });
 });
