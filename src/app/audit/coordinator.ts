@@ -137,7 +137,10 @@ export class Coordinator {
     if (others.length + (takes_part ? 1 : 0) < 2) return false;
     const situation = this.#situation([own, ...others]);
     if ((is_demanded || isAuditDue(situation)) && !(takes_part && snapshots.drafts.is_busy)) {
-      this.#begin(term, situation.wants === 'snapshot', takes_part);
+      // The files are saved anyway, and a repair replays the log from the last one that was retained.
+      const is_snapshot =
+        situation.wants === 'snapshot' || (takes_part && snapshots.drafts.wantsSnapshot(true));
+      this.#begin(term, is_snapshot, takes_part);
     }
     return true;
   }

@@ -58,7 +58,7 @@ const LEADER_GROWTH = 2;
  */
 const UNVERIFIED_GROWTH = 4;
 
-/** If a member needs a snapshot, the others retain theirs from this growth on, so that one audit serves all. */
+/** The draft of an audit may be retained from this growth on, so that one audit serves all members. */
 const EARLY_GROWTH = 0.5;
 
 /**

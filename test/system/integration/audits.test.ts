@@ -73,11 +73,11 @@ describe('integration: audits', function () {
   const cluster = useClusters();
 
   /** Returns a cluster whose processes have passed an audit, with the balances `ann: 1` and `bob: 1`. */
-  async function audited(): Promise<Cluster> {
+  async function audited(...flags: string[]): Promise<Cluster> {
     const all = await cluster({
       nodes: 3,
       starting: [],
-      flags: ['--app-on', 'all', ...STABLE_PRIMARY_FLAGS],
+      flags: ['--app-on', 'all', ...STABLE_PRIMARY_FLAGS, ...flags],
     });
     for (const node of all.nodes) {
       node.own_flags = ['--app', `${APP} '${databaseOf(node)}'`, '--app-version', 'v1'];
@@ -113,6 +113,27 @@ describe('integration: audits', function () {
     await follower.start();
     await expectDatabases(all, { ann: 2, bob: 1 });
     for (const node of all.nodes) expect((await node.status())?.audit?.set_aside).to.deep.equal([]);
+  });
+
+  it('retains its file as a snapshot once half of --snapshot-log-bytes is written, so that a repair replays less', async () => {
+    const all = await audited('--snapshot-log-bytes', '1000000');
+    const client = all.client();
+    const auditAfter = async (writes: number): Promise<number> => {
+      for (let i = 0; i < writes; i++) await client.request(`add ${'x'.repeat(10_000)}`);
+      const outcome = await audit(all);
+      expect(outcome.result).to.equal('equal');
+      return outcome.entry!;
+    };
+    const early = await auditAfter(30);
+    const due = await auditAfter(40);
+    for (const node of all.nodes) {
+      const status = await node.until(
+        'a snapshot',
+        ({ snapshots }) => (snapshots?.kept.at(-1)?.entry ?? 0) > early,
+      );
+      expect(status.snapshots!.kept.at(-1)!.entry).to.be.at.most(due);
+      expect(status.snapshots!.kept.map(({ entry }) => entry)).to.not.include(early);
+    }
   });
 
   it('repairs an edited follower, and then a zeroed page, without a problem', async () => {
