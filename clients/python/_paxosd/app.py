@@ -427,7 +427,9 @@ def _apply(message: Received, handlers: Handlers) -> bytes:
     answer = {"type": APP_RESPONSE, "request": asked, "entry": message.entry, "value": value, "read": message.read}
     if isinstance(failure, HandlerFailure):
         return encode_line({**answer, "failed": True})
-    return encode_line({**answer, "value": actions.fit(value), **actions.fields()} if actions else answer)
+    if actions is not None:
+        answer.update(value=actions.fit(value), later=actions.later, call=actions.call)
+    return encode_line(answer)
 
 
 def _failure_response(message: Received, failure: Exception, handlers: Handlers) -> str:

@@ -22,7 +22,7 @@ MAX_SAFE_INTEGER = 2**53 - 1
 Server = tuple[str, int]
 
 # Creating these for each message would cost more than using them.
-_ENCODER = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"))
+_ENCODER = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), check_circular=False)
 _DECODER = json.JSONDecoder()
 
 
@@ -56,12 +56,11 @@ def encode_line(message: dict[str, Any]) -> bytes:
 def _without_zero(fields: dict[str, Any]) -> dict[str, Any]:
     kept: dict[str, Any] = {}
     for name, field in fields.items():
-        if isinstance(field, dict):
+        kind = type(field)
+        if kind is dict:
             kept[name] = _without_zero(field)
-        elif isinstance(field, list):
-            kept[name] = [_without_zero(item) if isinstance(item, dict) else item for item in field]
-        elif field not in (0, ""):
-            kept[name] = field
+        elif field:
+            kept[name] = [_without_zero(item) for item in field] if kind is list else field
     return kept
 
 

@@ -18,6 +18,7 @@ def _line_limit() -> int:
 MAX_ACTIONS = 256
 # The rest of the line is for the other fields, and for an error in place of the value.
 MAX_ACTION_BYTES = _line_limit() - 512
+_EMPTY_VALUE_BYTES = len('{"value":""}\n')
 _ACTION_LIMIT = (
     f"one response can have at most {MAX_ACTIONS} alarms and calls, "
     f"of {MAX_ACTION_BYTES} bytes together with its value"
@@ -53,12 +54,11 @@ class PendingActions:
 
     def fit(self, value: str) -> str:
         """Returns the response's value, or an error if it would make the node reject the alarms and calls."""
-        is_too_long = self._bytes > 0 and self._bytes + len(encode_line({"value": value})) > MAX_ACTION_BYTES
-        return f"error: {_ACTION_LIMIT}" if is_too_long else value
-
-    def fields(self) -> dict[str, Any]:
-        """Returns the fields for the response message."""
-        return {name: actions for name, actions in (("later", self.later), ("call", self.call)) if actions}
+        room = MAX_ACTION_BYTES - self._bytes
+        # No character takes more than 6 bytes, so most values need not be encoded.
+        if self._bytes == 0 or 6 * len(value) + _EMPTY_VALUE_BYTES <= room or len(encode_line({"value": value})) <= room:
+            return value
+        return f"error: {_ACTION_LIMIT}"
 
 
 def _whole(at_ms: float | None, name: str) -> int:
