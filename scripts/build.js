@@ -30,7 +30,7 @@ const FINGERPRINTS = 'dist/.built.json';
 const PROGRAM = ['src', 'tools', 'clients/typescript'];
 
 /** The entry points that `paxosd` chooses from. Each gets a bundle. */
-const ENTRY_POINTS = ['main', 'main-start', 'main-cluster'];
+const ENTRY_POINTS = ['main', 'main-start', 'main-cluster', 'main-status'];
 
 function bundleCommand(entry, outfile, ...flags) {
   return [

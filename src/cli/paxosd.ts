@@ -19,8 +19,8 @@ if (process.pid === 1) {
 }
 
 /**
- * Each entry point is a bundle of its own. The two commands that run nodes do not load the others, because a
- * failover or a test script may be waiting for them.
+ * Each entry point is a bundle of its own. The commands that run nodes or show their state do not load the
+ * others, because a failover, a health check or a test script may be waiting for them.
  */
 async function run(args: readonly string[]): Promise<void> {
   const [command] = withImpliedCluster(args);
@@ -30,6 +30,8 @@ async function run(args: readonly string[]): Promise<void> {
     await (await import('#entry/main-start')).main();
   } else if (command === 'cluster' || command === '--version') {
     await (await import('#entry/main-cluster')).main();
+  } else if (command === 'status' || command === 'members') {
+    await (await import('#entry/main-status')).main();
   } else {
     await (await import('#entry/main')).main();
   }

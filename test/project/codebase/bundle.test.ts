@@ -5,7 +5,7 @@ import { PROJECT } from '../../support/project.js';
 import { filesBelow, read } from './source-files.js';
 import { TABLE } from '../../../tools/mutants/table.js';
 
-const ENTRY_POINTS = ['dist/main.js', 'dist/main-start.js', 'dist/main-cluster.js'];
+const ENTRY_POINTS = ['dist/main.js', 'dist/main-start.js', 'dist/main-cluster.js', 'dist/main-status.js'];
 
 describe('the bundle', () => {
   it('is ASCII, so that V8 stores its source with one byte per character', () => {
