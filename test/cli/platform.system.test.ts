@@ -53,7 +53,13 @@ describe('the platform check', function () {
 
 describe('a build from the sources without a compiler', () => {
   const { path } = useSandbox();
-  const BUNDLES = ['dist/main.js', 'dist/main-start.js', 'dist/main-cluster.js', 'dist/main-status.js', 'dist/replica.js'];
+  const BUNDLES = [
+    'dist/main.js',
+    'dist/main-start.js',
+    'dist/main-cluster.js',
+    'dist/main-status.js',
+    'dist/replica.js',
+  ];
 
   /** Runs the post-install build with a mock npm that records its arguments. */
   async function build(status = 0): Promise<{ code: number | null; stderr: string; calls: string[] }> {

@@ -22,6 +22,9 @@ _DETERMINISTIC_CODES = {
 # With this text, SQLITE_BUSY refers to the handler's own unfinished statement, and not to another process.
 _OWN_STATEMENT = "SQL statements in progress"
 
+# With this text, RecursionError refers to the limit on frames, and not to the size of the machine's stack.
+_RECURSION_LIMIT = "maximum recursion depth exceeded"
+
 _LOCAL_ERRORS = (MemoryError, RecursionError, ImportError, SystemError, TimeoutError)
 
 # The standard library also raises OSError for invalid input, such as a timestamp, an address or compressed data.
@@ -64,6 +67,8 @@ def _has_time_zones() -> bool:
 def _own_kind_of(error: BaseException) -> ErrorKind:
     # A statement causes this if it misuses a full-text index, so a rebuild would repeat it.
     if getattr(error, "sqlite_errorcode", None) == sqlite3.SQLITE_CORRUPT_VTAB:
+        return "deterministic"
+    if isinstance(error, RecursionError) and str(error).startswith(_RECURSION_LIMIT):
         return "deterministic"
     code = result_code_of(error)
     if code in (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB):

@@ -69,7 +69,7 @@ function testFailures({ start }: Site): void {
     const fills = ['create table big (b)', 'insert into big values (zeroblob(9000000))'];
     const cases: (readonly ['handle' | 'read', Step, RegExp])[] = [
       ['handle', { sql: fills, ignore: true, end: 'reject' }, /disk is full/],
-      ['handle', { end: 'recurse' }, /call stack|recursion/],
+      ['handle', { end: 'overflow' }, /call stack|Stack overflow/],
       ['read', { end: 'missing-file' }, /missing-file/],
     ];
     for (const [method, step, cause] of cases) {
@@ -429,6 +429,12 @@ for (const probe of PROBES) {
     testDamage(site);
 
     if (probe.name === 'Python') {
+      it('fails only the request that exceeds the recursion limit, which is the same on every machine', async () => {
+        const run = await site.start();
+        expect(await run.handle(insert(2, { end: 'recurse' }))).to.equal(FAILED);
+        expect(await run.read(IDS)).to.equal('[[1]]');
+      });
+
       it('exits instead of responding on a machine without time zones', async () => {
         const [python, ...script] = probe.command;
         const variables = [`PAXOSD_APP_DIR=${site.path('')}`, 'PYTHONTZPATH='];

@@ -58,6 +58,8 @@ def handle(db: sqlite3.Connection, value: str, request: AppRequest) -> Any:
             return "x" * 2_000_000
         case "recurse":
             return recurse()
+        case "overflow":
+            return json.loads("[" * 10_000_000)
         case "missing-file":
             return Path("missing-file").read_text()
     return json.dumps(rows, separators=(",", ":"))

@@ -32,6 +32,7 @@ export interface Step {
     | 'number'
     | 'huge'
     | 'recurse'
+    | 'overflow'
     | 'missing-file';
 }
 
@@ -88,6 +89,7 @@ function handle(db: DatabaseSync, value: string, request: TimedRequest): string 
     case 'huge':
       return 'x'.repeat(2_000_000);
     case 'recurse':
+    case 'overflow':
       return recurse();
     case 'missing-file':
       return readFileSync('missing-file', 'utf8');
