@@ -1,3 +1,4 @@
+import { inheritedEnd } from '../core/state/proposer-state.js';
 import { ownRound } from '../core/liveness/election.js';
 import type { AgentState } from '../core/state/state.js';
 import type { Event } from '../core/types/event.js';
@@ -106,7 +107,7 @@ export class Scheduler {
         const { term } = state.proposer;
         if (divergence === undefined || term === undefined) return false;
         // Later entries had no response before this run and this term.
-        const replayed = Math.max(divergence.replay_to, term.gap + term.inherited.length);
+        const replayed = Math.max(divergence.replay_to, inheritedEnd(term));
         return entryOfKey(key) >= divergence.from && entryOfKey(key) < replayed;
       },
       propose: (entry) => this.due.proposeSoon(entry),

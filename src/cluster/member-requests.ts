@@ -16,6 +16,7 @@
  *   it.
  */
 import { setTimeout as pause } from 'node:timers/promises';
+import { inheritedEnd } from '../core/state/proposer-state.js';
 import { formatAddress, readAddress, type Address } from '../core/types/address.js';
 import { target } from '../core/liveness/catchup.js';
 import { knownLeader } from '../core/liveness/election.js';
@@ -371,7 +372,7 @@ export class MemberRequests {
     const check = { requested, confirmed: state.clients.reads.confirmed_check ?? 0 };
     const { config, learner, seen, proposer } = state;
     const { term } = proposer;
-    const is_taking_over = term !== undefined && learner.committed < term.gap + term.inherited.length;
+    const is_taking_over = term !== undefined && learner.committed < inheritedEnd(term);
     const leader = knownLeader(state);
     const address = leader === undefined ? undefined : addressAt(learner.membership, leader);
     return {

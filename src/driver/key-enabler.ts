@@ -1,3 +1,4 @@
+import { inheritedEnd } from '../core/state/proposer-state.js';
 import type { After } from '../common/platform.js';
 import type { AgentState } from '../core/state/state.js';
 import {
@@ -51,7 +52,7 @@ export class KeyEnabler {
     // A later term requests the format again.
     if (term === undefined || state.learner.sessions.keys !== undefined) return;
     // The entries that a new leader has not applied yet may contain the format.
-    const is_current = state.learner.committed >= term.gap + term.inherited.length;
+    const is_current = state.learner.committed >= inheritedEnd(term);
     const reason = is_current ? this.#whyNot() : undefined;
     if (reason !== undefined) return dispatch({ type: 'keys-refused', reason });
     this.#cancel = after(RETRY_INTERVAL_MS, () => this.#attempt());

@@ -9,6 +9,7 @@
  *   whose response a client could be waiting for, unless its state is the adopted one.
  * - A finding ends only if a fingerprint is equal, the node leads with the adopted state, or the log replaces all states.
  */
+import { inheritedEnd } from '../../core/state/proposer-state.js';
 import type { Condition } from '../../cluster/conditions/condition.js';
 import { isCurrent } from '../../cluster/snapshots/snapshot-audits.js';
 import { list } from '../../common/english-list.js';
@@ -203,7 +204,7 @@ export class Repair {
       ...this.#contest,
       quorum: quorumSize(state.learner.membership.voters.length),
       successor: this.doubt && this.#successor,
-      has_caught_up: (application.applied ?? 0) >= term.gap + term.inherited.length,
+      has_caught_up: (application.applied ?? 0) >= inheritedEnd(term),
       can_rebuild: can_save && can_restart && !isUpgrading(),
     };
   }

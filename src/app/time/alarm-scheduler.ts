@@ -1,4 +1,4 @@
-import type { LeaderState } from '../../core/state/proposer-state.js';
+import { inheritedEnd, type LeaderState } from '../../core/state/proposer-state.js';
 import type { Event } from '../../core/types/event.js';
 import type { Entry } from '../../core/types/ids.js';
 import { isAlarm } from '../../core/types/pending-action.js';
@@ -96,7 +96,7 @@ export class AlarmScheduler {
   get #is_ready(): boolean {
     const { app, term: termOf } = this.#options;
     const term = termOf();
-    return term !== undefined && app.done !== undefined && app.done >= term.gap + term.inherited.length;
+    return term !== undefined && app.done !== undefined && app.done >= inheritedEnd(term);
   }
 
   /** A follower reports no alarms. */

@@ -14,7 +14,7 @@
  *   outcome is `unknown` (`mayHaveResponded`). No call is omitted without an outcome.
  */
 import { servesReads } from '../../core/clients/reads.js';
-import type { LeaderState } from '../../core/state/proposer-state.js';
+import { inheritedEnd, type LeaderState } from '../../core/state/proposer-state.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { Decree } from '../../core/types/decree.js';
 import type { Event } from '../../core/types/event.js';
@@ -291,9 +291,4 @@ export class Timekeeper implements TimeSource {
     const lacking = this.#whyWaiting() ?? 'the first time entry is about to be logged';
     return `the cluster time is not available to the application yet: ${lacking}`;
   }
-}
-
-/** The entry after the last one that a term inherited. */
-function inheritedEnd({ gap, inherited }: LeaderState): number {
-  return gap + inherited.length;
 }

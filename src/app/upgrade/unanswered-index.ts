@@ -1,3 +1,4 @@
+import { inheritedEnd } from '../../core/state/proposer-state.js';
 import { servesReads } from '../../core/clients/reads.js';
 import { ownRound } from '../../core/liveness/election.js';
 import type { AgentState } from '../../core/state/state.js';
@@ -65,7 +66,7 @@ export class UnansweredIndex {
    */
   get #term_from(): Entry | undefined {
     const { term } = this.state.proposer;
-    return term === undefined ? this.#last_term_from : entryOf(term.gap + term.inherited.length);
+    return term === undefined ? this.#last_term_from : inheritedEnd(term);
   }
 
   get #has_read_all(): boolean {

@@ -19,6 +19,7 @@
  * - A new version starts from the state of the old one, and must reproduce all responses that clients have
  *   received since that state. Only the operator's `rewrite` overrides that.
  */
+import { inheritedEnd } from '../../core/state/proposer-state.js';
 import { isQuiesced } from '../../core/handover.js';
 import { isBehind } from '../../core/liveness/catchup.js';
 import { knownLeader } from '../../core/liveness/election.js';
@@ -256,7 +257,7 @@ export class Versions {
       round: proposer.term?.round,
       knows_version: knowsVersion(state),
       is_quiesced: isQuiesced(state),
-      inherited: proposer.term === undefined ? 0 : proposer.term.gap + proposer.term.inherited.length,
+      inherited: proposer.term === undefined ? 0 : inheritedEnd(proposer.term),
       is_pausing: this.#runner.is_pausing,
       is_transferring: handover.is_in_progress,
       chunk_ms: snapshots.transferred_ms,

@@ -21,6 +21,7 @@
  *   entry that was already proposed may still be chosen.
  */
 import { isDeepStrictEqual } from 'node:util';
+import { inheritedEnd } from '../../core/state/proposer-state.js';
 import { isHandingOver, knownLeader } from '../../core/liveness/election.js';
 import { formatAddress, sameAddress, type Address } from '../../core/types/address.js';
 import { FORMAT, formatAfterSnapshot } from '../../core/types/configuration.js';
@@ -126,7 +127,7 @@ export class MembershipChanges {
     const { state } = this.#options;
     const { term } = state.proposer;
     if (term === undefined || isHandingOver(state)) return false;
-    if (state.learner.committed < term.gap + term.inherited.length) return false;
+    if (state.learner.committed < inheritedEnd(term)) return false;
     const { generation, no } = this.#membership;
     return term.electorate.generation === generation && term.configures <= no;
   }
@@ -150,7 +151,7 @@ export class MembershipChanges {
     return {
       answers,
       is_lagging: isLagging(lag_ms, state.config.heartbeat_ms),
-      lacks_inherited: term !== undefined && committed < term.gap + term.inherited.length,
+      lacks_inherited: term !== undefined && committed < inheritedEnd(term),
       is_outdated: is_present && changes < this.#voters_change.no,
       is_unreachable: !is_present,
       is_witness: witness === true,

@@ -23,6 +23,7 @@
  *   voters remain, the leader renews the claim with a brief demotion of its follower.
  * - No claim is requested or used once the backup has shown a restored cluster (`successor-watch.ts`).
  */
+import { inheritedEnd } from '../../core/state/proposer-state.js';
 import type { Log } from '../../common/logging.js';
 import { isOutdated, isUsingClaim } from '../../core/liveness/election.js';
 import { whyNoClaim } from '../../core/safety/claim.js';
@@ -435,7 +436,7 @@ export class Tiebreaker {
       id === this.#self ? journal : peers.journalOf(agentOfId(id));
     const { term } = state.proposer;
     // The core would refuse the entry, and the log line would be repeated.
-    if (term === undefined || state.learner.committed < term.gap + term.inherited.length) return;
+    if (term === undefined || state.learner.committed < inheritedEnd(term)) return;
     if (state.election.handover !== undefined) return;
     log('warn', 'demoting', `demoting member ${member.id} and continuing alone: ${why}`);
     this.#configure({ list: withDemoted(this.#membership, member, Math.floor(time_ms()), journalOf) });

@@ -50,7 +50,13 @@ import { hasVoteOf, NO_VOTES, othersSuffice, outcome, withVoteOf, type Outcome }
 import { fitsDatagram } from '../types/value.js';
 import { higher, nextOwnRound, outranks, compareToPromise } from '../types/round.js';
 import type { AgentState } from '../state/state.js';
-import type { Report, Candidate, LeaderState, InflightProposal } from '../state/proposer-state.js';
+import {
+  inheritedEnd,
+  type Report,
+  type Candidate,
+  type LeaderState,
+  type InflightProposal,
+} from '../state/proposer-state.js';
 import { mayLog } from './claim.js';
 
 type ProposerContext = Pick<
@@ -376,7 +382,7 @@ export function configure(agent: ProposerContext, out: Outbox, configuration: Co
   const is_outdated = term.electorate.generation !== membership.generation;
   if (configuration.no !== membership.no + 1 || is_outdated) return;
   // The inherited entries may include a configuration entry, so they must be committed first.
-  if (committed < term.gap + term.inherited.length || !hasCapacity(term)) return;
+  if (committed < inheritedEnd(term) || !hasCapacity(term)) return;
   const { list } = configuration;
   if (list !== undefined && changeMembers(membership, list) === undefined) return;
   if (!mayLog(agent, term, configuration)) return;

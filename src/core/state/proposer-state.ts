@@ -1,7 +1,7 @@
 import type { ConfigurationEntry } from '../types/configuration.js';
 import type { Decree } from '../types/decree.js';
 import type { EntryMap } from '../collections/entry-map.js';
-import { NO_ROUND, type AgentIndex, type Entry, type Position, type Round } from '../types/ids.js';
+import { entry, NO_ROUND, type AgentIndex, type Entry, type Position, type Round } from '../types/ids.js';
 import type { Electorate } from '../types/membership.js';
 import type { RoundValue } from '../types/message.js';
 import type { Voters } from '../types/quorum.js';
@@ -100,6 +100,11 @@ interface OwnVote {
   readonly position: Position;
   readonly round: Round;
   readonly entry: Entry;
+}
+
+/** The entry after the last one that a term has inherited from earlier terms. */
+export function inheritedEnd({ gap, inherited }: Pick<LeaderState, 'gap' | 'inherited'>): Entry {
+  return entry(gap + inherited.length);
 }
 
 export function newProposer(): ProposerState {

@@ -1,5 +1,5 @@
 import { isActiveVersion } from '../types/app-version.js';
-import type { LeaderState } from './proposer-state.js';
+import { inheritedEnd, type LeaderState } from './proposer-state.js';
 import type { AgentState } from './state.js';
 
 /**
@@ -60,15 +60,15 @@ export function awaitsProcess({ config, learner, clients }: AppContext): boolean
 export function knowsVersion({ config, learner, proposer }: AgentState): boolean {
   const { term } = proposer;
   if (!config.has_app || term === undefined) return true;
-  return learner.committed >= term.gap + term.inherited.length;
+  return learner.committed >= inheritedEnd(term);
 }
 
 /**
  * The commit index from which a leader may reveal results. Until then, an entry that it has inherited or
  * proposed may have earlier entries executed again.
  */
-export function finalIndexOf({ gap, inherited, changes_results_at }: LeaderState): number {
-  return changes_results_at === undefined ? gap + inherited.length : changes_results_at + 1;
+export function finalIndexOf(term: LeaderState): number {
+  return term.changes_results_at === undefined ? inheritedEnd(term) : term.changes_results_at + 1;
 }
 
 /** Whether a leader has reached `finalIndexOf`. Always true without an application. */
