@@ -98,7 +98,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
   alarms: (inputs) => alarmProblems(leaderReport(inputs)?.alarms ?? NO_ALARMS),
   calls: (inputs) => callProblems(leaderReport(inputs)?.calls ?? []),
   backup: ({ list, reports }) => reports.get(list.self)?.backup?.problems ?? [],
-  'settings-differ': ({ reports }) => settingProblems(reports.values()),
+  'settings-differ': ({ reports, list }) => settingProblems(reports.values(), list.members),
   'disk-space': fullDisks,
   'disk-slow': slowDisks,
   'clock-skew': ({ list }) => clocks(list),

@@ -8,6 +8,7 @@ import { MAX_PENDING_BYTES } from '../../app/time/pending-limit.js';
 import type { AgentOptions } from '../../options/options.js';
 import { formatMappings, matchMappings, type PortMapping } from '../../cluster/program/port-mappings.js';
 import { list as listed } from '../../common/english-list.js';
+import type { MemberStatus } from '../../cluster/members/member-list.js';
 import type { ProgramReport } from '../../cluster/program/program-status.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { Problem } from './problem.js';
@@ -15,6 +16,15 @@ import type { SelfReport } from './self-report.js';
 
 /** A longer value ends with a digest, so that a report and a problem stay short. */
 const MAX_VALUE_LENGTH = 100;
+
+const PENDING_FLAG = '--max-pending-bytes';
+
+/** The default of `PENDING_FLAG` in the releases 1.x. */
+const EARLIER_PENDING_BYTES = 256 * 1024 * 1024;
+
+const SAME_VALUE_ADVICE = 'Give all nodes the same value, and restart the changed nodes one at a time.';
+
+type MemberRelease = Pick<MemberStatus, 'release'> & { readonly id: number };
 
 export type SharedOptions = Pick<AgentOptions, 'calls' | 'once_calls' | 'max_pending_bytes'>;
 
@@ -41,7 +51,7 @@ export function sharedSettings(
     ...settings,
     '--call': targetNames(options.calls),
     '--call-once': targetNames(options.once_calls),
-    '--max-pending-bytes': String(options.max_pending_bytes ?? MAX_PENDING_BYTES),
+    [PENDING_FLAG]: String(options.max_pending_bytes ?? MAX_PENDING_BYTES),
   };
 }
 
@@ -61,7 +71,7 @@ function listText(values: readonly string[]): string {
 }
 
 /** Returns one problem for each flag whose value differs between the members that report it. */
-export function settingProblems(reports: Iterable<SelfReport>): Problem[] {
+export function settingProblems(reports: Iterable<SelfReport>, members: readonly MemberRelease[]): Problem[] {
   const all = [...reports].sort((a, b) => a.member - b.member);
   const flags = new Set(all.flatMap(({ settings = {} }) => Object.keys(settings)));
   const lists = all.flatMap(({ fronts }) => (fronts ? [fronts] : []));
@@ -70,8 +80,30 @@ export function settingProblems(reports: Iterable<SelfReport>): Problem[] {
   if (!do_fronts_agree) flags.delete('--front-mode');
   return [
     ...(do_fronts_agree ? [] : difference('--front', all, ({ fronts }) => fronts && formatMappings(fronts))),
-    ...[...flags].flatMap((flag) => difference(flag, all, ({ settings }) => settings?.[flag])),
+    ...[...flags].flatMap((flag) => {
+      const advice = flag === PENDING_FLAG ? upgradeAdvice(all, members) : undefined;
+      return difference(flag, all, ({ settings }) => settings?.[flag], advice);
+    }),
   ];
+}
+
+/** Returns the advice for `PENDING_FLAG` if each node has the default of its release, so that an upgrade suffices. */
+function upgradeAdvice(
+  reports: readonly SelfReport[],
+  members: readonly MemberRelease[],
+): string | undefined {
+  const earlier: number[] = [];
+  for (const { member, settings } of reports) {
+    const value = settings?.[PENDING_FLAG];
+    if (value === undefined) continue;
+    const is_earlier = members.find(({ id }) => id === member)?.release?.startsWith('1.') === true;
+    if (Number(value) !== (is_earlier ? EARLIER_PENDING_BYTES : MAX_PENDING_BYTES)) return undefined;
+    if (is_earlier) earlier.push(member);
+  }
+  return (
+    `These are the defaults of their releases. Upgrade ${nodesText(earlier)}. If the leader's ` +
+    `paxosd_pending_bytes exceeds 50 MiB, first give all nodes ${PENDING_FLAG} ${EARLIER_PENDING_BYTES}.`
+  );
 }
 
 /**
@@ -85,6 +117,7 @@ function difference(
   flag: string,
   reports: readonly SelfReport[],
   valueOf: (report: SelfReport) => string | undefined,
+  advice = SAME_VALUE_ADVICE,
 ): Problem[] {
   const members = new Map<string, number[]>();
   for (const report of reports) {
@@ -93,6 +126,5 @@ function difference(
   }
   if (members.size < 2) return [];
   const values = [...members].map(([value, ids]) => `${value} on ${nodesText(ids)}`);
-  const advice = 'Give all nodes the same value, and restart the changed nodes one at a time.';
   return [{ text: `The nodes differ in ${flag}: ${values.join('; ')}.`, advice }];
 }

@@ -8,7 +8,7 @@ const reportsOf = (...members: object[]): SelfReport[] =>
   members.map((fields, i) => readReport(JSON.stringify({ member: i + 1, ...fields }))!);
 
 function problems(...members: object[]): string[] {
-  return settingProblems(reportsOf(...members)).map(({ text }) => text);
+  return settingProblems(reportsOf(...members), []).map(({ text }) => text);
 }
 
 const withCalls = (...calls: string[]): object => ({
@@ -48,6 +48,31 @@ describe('monitoring: settings that must agree', () => {
     ]);
     expect(problems(both, withProgram([8]))).to.have.length(1);
     expect(problems(both, withProgram([8, 9], 'http')).join()).to.include('--front-mode');
+  });
+
+  describe('--max-pending-bytes', () => {
+    const EARLIER_DEFAULT = 256 * 1024 * 1024;
+
+    function adviceFor(...nodes: [release: string, max_pending_bytes?: number][]): string | undefined {
+      const reports = nodes.map(([, max_pending_bytes]) => ({
+        settings: sharedSettings(config(0), { max_pending_bytes }, undefined),
+      }));
+      const members = nodes.map(([release], i) => ({ id: i + 1, release }));
+      return settingProblems(reportsOf(...reports), members)[0]?.advice;
+    }
+
+    it('asks only for the upgrade if the releases have their defaults, and names the value for many actions', () => {
+      expect(adviceFor(['2.0.0'], ['1.1.0', EARLIER_DEFAULT], ['1.1.0', EARLIER_DEFAULT]))
+        .to.include('Upgrade nodes 2 and 3')
+        .and.include(`--max-pending-bytes ${EARLIER_DEFAULT}`);
+    });
+
+    it('asks for the same value if the upgrade would leave a difference', () => {
+      const same = 'Give all nodes the same value';
+      expect(adviceFor(['2.0.0'], ['2.0.0', EARLIER_DEFAULT], ['1.1.0', EARLIER_DEFAULT])).to.include(same);
+      expect(adviceFor(['2.0.0'], ['1.1.0', 1_000_000])).to.include(same);
+      expect(adviceFor(['2.0.0', 1_000_000], ['1.1.0', EARLIER_DEFAULT])).to.include(same);
+    });
   });
 
   describe('--front-retry', () => {
