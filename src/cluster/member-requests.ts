@@ -135,6 +135,9 @@ type Outcome =
 const PRIMARY_WAIT_MS = 2_000;
 const PRIMARY_POLL_MS = 50;
 
+/** The commands whose response has the start flags for the new member. */
+const NEW_MEMBER = /^(add|replace) /;
+
 /**
  * Whether the message is a membership command. These are encoded as queries, which are harmless to releases
  * that do not support them.
@@ -252,7 +255,7 @@ export class MemberRequests {
     const { state, options } = this.#options;
     this.#waiting.set(requester, { has_ended: false });
     void command().then((outcome) => {
-      const start = /^(add|replace) /.test(message.members) ? options.start_flags : undefined;
+      const start = NEW_MEMBER.test(message.members) ? options.start_flags : undefined;
       if (outcome.ok) respond(requester, message, { ...outcome.answer, start });
       else if ('redirect_to' in outcome) redirect(requester, outcome.redirect_to);
       else if ('code' in outcome) refuse(requester, message, outcome.code, outcome.text);
@@ -458,7 +461,8 @@ export function respond(
   const may_read_log = requester.role === undefined || holds(requester.role, 'app');
   const json = may_read_log ? JSON.stringify(answer) : withoutQuotedValues(JSON.stringify(answer));
   // Another member shows a report to its own clients, and cannot recognize this node's commands in it.
-  const has_arguments = requester.role === 'operate' && members !== REPORT;
+  // Only an operator may add a member, even without a key, and the new member needs the complete commands.
+  const has_arguments = (requester.role === 'operate' && members !== REPORT) || NEW_MEMBER.test(members);
   const value = has_arguments ? json : withoutArguments(json);
   requester.send({ type: MessageType.ClientResponse, request, entry: asked, value, members });
 }
