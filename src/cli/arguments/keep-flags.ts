@@ -163,8 +163,9 @@ export function whyDataIsRefused(data_dir: string): string | undefined {
   }
   return (
     `${data_dir} has the databases of --keep FILE, which this release cannot replicate. Nothing was changed. ` +
-    'Stop all nodes, and extract the databases with the command below, after adding the data directories of the ' +
-    `other members. Then start a new cluster with --keep DIR; see ${MIGRATION_GUIDE}.\n  ${command}`
+    `To avoid an outage, run this node with release 1.1.0, and follow ${MIGRATION_GUIDE}. Otherwise stop all ` +
+    'nodes, and extract the databases with the command below, after adding the data directories of the other ' +
+    `members. Then start a new cluster with --keep DIR.\n  ${command}`
   );
 }
 
