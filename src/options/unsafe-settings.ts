@@ -28,6 +28,7 @@ export function whyExposed(
   if (exposed === undefined || key !== undefined || insecure === true) return undefined;
   return (
     `${formatAddress(exposed)} is reachable from other machines, which could read and change the data of a ` +
-    'node without a key. Pass --key FILE (create it with "paxosd key new"), or --insecure on a trusted network'
+    'node without a key. Pass --key FILE (create it with "paxosd key new"), or --insecure on a trusted network. ' +
+    'If other members run without a key, first see "Adding a key to a running cluster" in docs/guides/security.md'
   );
 }

@@ -65,7 +65,8 @@ describe("a node's TLS options", () => {
   it('refuses to serve other machines without a key, on either port and on a stored address', async () => {
     const [port] = await freePorts(1);
     const everywhere = { address: '0.0.0.0', port: String(port) };
-    const refusal = /0\.0\.0\.0:\d+ is reachable from other machines.*--key FILE.*--insecure/;
+    const refusal =
+      /0\.0\.0\.0:\d+ is reachable from other machines.*--key FILE.*--insecure.*Adding a key to a running cluster/;
     await rejects(start({ http: everywhere }), refusal);
     await rejects(start({ listen: everywhere }), refusal);
     await (await start({ listen: everywhere, insecure: true })).stop();
