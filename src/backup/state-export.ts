@@ -148,6 +148,6 @@ function nondeterminism(where: string, start: LoadFile | undefined): Error {
       : ` A node has saved the state of --entry ${start.entry - 1}, which needs no replay.`;
   return new Error(
     `two replays differ in ${where}, so neither is the state that clients saw. The application is not ` +
-      `deterministic; "paxosd conform app" finds the cause.${snapshot} "paxosd copy" copies a node's SQLite database`,
+      `deterministic; "paxosd conform app -- COMMAND" finds the cause.${snapshot} "paxosd copy" copies a node's SQLite database`,
   );
 }

@@ -23,7 +23,7 @@ export function describeSecondRun(second_run: SecondRun | undefined, app: string
         ]
       : []),
   ];
-  return `${text}Nodes would differ in the same way. Look for ${causes.join(', or ')}. "paxosd conform app" tests each cause separately.\n`;
+  return `${text}Nodes would differ in the same way. Look for ${causes.join(', or ')}. "paxosd conform app -- COMMAND" tests each cause separately.\n`;
 }
 
 function describeResponses({ at, first }: SecondRun, app: string): string {
