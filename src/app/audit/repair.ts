@@ -165,6 +165,8 @@ export class Repair {
   /** See `Auditor.base`: the adopted snapshot, or else the newest verified one, or else the oldest. */
   get base(): Entry | undefined {
     const { state, snapshots } = this.parts;
+    // A standby is restarted until it has loaded the newest snapshot, so an earlier one would never start it.
+    if (!runsActiveVersion(state)) return undefined;
     const end = this.doubt?.end ?? this.#replay?.end ?? (this.#concedes ? Infinity : undefined);
     if (end === undefined) return undefined;
     const last = this.doubt?.is_response === false ? end : end - 1;

@@ -3,8 +3,16 @@ import type { AuditParts } from '../../../src/app/audit/parts.js';
 import { Repair } from '../../../src/app/audit/repair.js';
 import type { Sample, Sampler } from '../../../src/app/audit/sampler.js';
 import { entry } from '../../../src/core/types/ids.js';
+import type { Finding } from '../../../src/journal/application-metadata.js';
 
 const DAMAGED_SAMPLE = { draft: { entry: entry(10) }, fingerprint: { text: '' }, damage: 'a bad page' };
+
+const OPTIONS = {
+  sampler: {} as Sampler,
+  verifiedTo: () => entry(0),
+  hasAllVotes: () => true,
+  onChange: () => undefined,
+};
 
 /** A leader with only the parts that record a finding. */
 class Harness {
@@ -17,12 +25,7 @@ class Harness {
       note: { verified_to: entry(0) },
       log: () => undefined,
     } as unknown as AuditParts,
-    {
-      sampler: {} as Sampler,
-      verifiedTo: () => entry(0),
-      hasAllVotes: () => true,
-      onChange: () => undefined,
-    },
+    OPTIONS,
   );
 
   findDamage(): void {
@@ -45,5 +48,25 @@ describe('Repair', () => {
     harness.findDamage();
     harness.proposer.term = undefined;
     expect(harness.repair.is_condemned).to.equal(true);
+  });
+
+  it('starts a standby from the newest snapshot, although the active version has adopted an earlier one', () => {
+    const finding = { stage: 'adopted', entry: 20, basis: 10, source: 30 } as Finding;
+    const baseOf = (version: string): number | undefined =>
+      new Repair(
+        {
+          state: {
+            proposer: {},
+            learner: { skips: [], active_version: { version: 'v1', at: 10 } },
+            clients: { answers: { version } },
+          },
+          application: { answers: {} },
+          snapshots: { kept: [30, 40] },
+          note: { verified_to: entry(0), finding, conceded_at: 10 },
+        } as unknown as AuditParts,
+        OPTIONS,
+      ).base;
+    expect(baseOf('v1')).to.equal(30);
+    expect(baseOf('v2')).to.equal(undefined);
   });
 });
