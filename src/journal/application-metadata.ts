@@ -102,8 +102,8 @@ interface MetadataFields {
   readonly conceded_at?: Entry | undefined;
   /** The newest snapshot may be that of a stopping leader, so an audit of this node's state says nothing about it. */
   readonly has_borrowed?: boolean | undefined;
-  /** The node has led since its state was last verified, so clients may have seen that state. */
-  readonly has_led?: boolean | undefined;
+  /** Set from when a node leads until its state is verified as a follower's: the latest `basis` under which it led. */
+  readonly led_at?: Entry | undefined;
 }
 
 /** Enough for four version names and a finding, in any script. */
@@ -190,8 +190,8 @@ export class ApplicationMetadata {
     return this.noted.finding;
   }
 
-  get has_led(): boolean {
-    return this.noted.has_led === true;
+  get led_at(): Entry | undefined {
+    return this.noted.led_at;
   }
 
   get has_borrowed(): boolean {
@@ -257,14 +257,14 @@ function readAudits({
   finding,
   conceded_at,
   has_borrowed,
-  has_led,
+  led_at,
 }: Readonly<Record<string, unknown>>): MetadataFields {
   return {
     ...(isIndex(verified_to) && { verified_to: entryOf(Number(verified_to)) }),
     ...(finding !== undefined && { finding: object(FINDING)(finding) }),
     ...(isIndex(conceded_at) && { conceded_at: entryOf(Number(conceded_at)) }),
     ...(has_borrowed === true && { has_borrowed }),
-    ...(has_led === true && { has_led }),
+    ...(isIndex(led_at) && { led_at: entryOf(Number(led_at)) }),
   };
 }
 

@@ -102,6 +102,12 @@ export class Repair {
     return this.parts.note.conceded_at === basisOf(this.parts.state);
   }
 
+  /** Whether clients may have seen this node's state. A later basis has replaced the state with which it led. */
+  get #has_led(): boolean {
+    const { note, state } = this.parts;
+    return note.led_at !== undefined && note.led_at >= basisOf(state);
+  }
+
   get #is_as_adopted(): boolean {
     const { application } = this.parts;
     const { stage, source } = this.finding ?? {};
@@ -193,7 +199,7 @@ export class Repair {
   /** See `SnapshotAudits.is_suspect`. */
   get is_suspect(): boolean {
     if (this.finding !== undefined || this.#concedes) return true;
-    return this.parts.note.has_led && isContested(this.#contest);
+    return this.#has_led && isContested(this.#contest);
   }
 
   get #leader_view(): LeaderView | undefined {
@@ -265,7 +271,7 @@ export class Repair {
     if (application.answers.difference !== undefined || this.#working !== undefined) return false;
     const is_equal = comparison === 'equal' && is_verified;
     if (is_equal) {
-      if (note.has_led && !this.#leads) storeResult(this.parts, { has_led: undefined });
+      if (note.led_at !== undefined && !this.#leads) storeResult(this.parts, { led_at: undefined });
       this.#checked = { entry, fingerprint: reference };
     }
     if (finding === undefined) {
@@ -310,8 +316,9 @@ export class Repair {
   }
 
   poll(): void {
-    const { state, application, note, time } = this.parts;
-    if (this.#leads && application.is_everywhere && !note.has_led) storeResult(this.parts, { has_led: true });
+    const { state, application, time } = this.parts;
+    const is_serving = this.#leads && application.is_everywhere && runsActiveVersion(state);
+    if (is_serving && !this.#has_led) storeResult(this.parts, { led_at: basisOf(state) });
     this.#checkReplay();
     const step = nextRepairStep({
       finding: this.#finding,
@@ -369,7 +376,7 @@ export class Repair {
   /** Preserves the state that is in doubt, and then replaces it. */
   async #setAside(draft: AuditDraft, finding: Finding | undefined): Promise<void> {
     const { state, application, snapshots, note } = this.parts;
-    const { has_led } = note;
+    const has_led = this.#has_led;
     const kind = has_led ? 'leader' : 'follower';
     const to = has_led ? state.learner.committed : draft.entry;
     const from = entryOf(Math.min(this.options.verifiedTo(), draft.entry));

@@ -50,6 +50,49 @@ describe('Repair', () => {
     expect(harness.repair.is_condemned).to.equal(true);
   });
 
+  describe('labels a set-aside state', () => {
+    /** Leads under the version of entry 10, and then differs as a follower under that of entry `at`. */
+    async function kindAfterLeading(at: number): Promise<string> {
+      const proposer: { term: object | undefined } = { term: { gap: 0, inherited: [] } };
+      const active_version = { version: 'v1', at: 10 };
+      const membership = { members: [], voters: [0] };
+      const note = {
+        verified_to: entry(0),
+        keep: (change: object) => Promise.resolve(void Object.assign(note, change)),
+      };
+      const added = Promise.withResolvers<{ kind: string }>();
+      const repair = new Repair(
+        {
+          state: { proposer, learner: { skips: [], active_version, membership }, clients: { answers: {} } },
+          application: { is_everywhere: true, answers: {}, reassess: () => 0, rebuild: () => 0 },
+          snapshots: {
+            drafts: { discard: () => undefined },
+            set_aside: { add: (_: string, state: { kind: string }) => added.resolve(state) },
+          },
+          note,
+          time: { now_ms: () => 0 },
+          isUpgrading: () => false,
+          log: () => undefined,
+        } as unknown as AuditParts,
+        OPTIONS,
+      );
+      repair.poll();
+      proposer.term = undefined;
+      active_version.at = at;
+      repair.onDifference(DAMAGED_SAMPLE as Sample, undefined);
+      repair.poll();
+      return (await added.promise).kind;
+    }
+
+    it('as seen by clients if the node has led since it was verified', async () => {
+      expect(await kindAfterLeading(10)).to.equal('leader');
+    });
+
+    it('as unseen if a cutover has since replaced the state with which the node led', async () => {
+      expect(await kindAfterLeading(20)).to.equal('follower');
+    });
+  });
+
   it('starts a standby from the newest snapshot, although the active version has adopted an earlier one', () => {
     const finding = { stage: 'adopted', entry: 20, basis: 10, source: 30 } as Finding;
     const baseOf = (version: string): number | undefined =>
