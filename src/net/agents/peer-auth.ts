@@ -18,7 +18,7 @@
  */
 import { connect, type Socket } from 'node:net';
 import { describeError } from '../../common/errors.js';
-import type { Address } from '../../core/types/address.js';
+import { sameAddress, type Address } from '../../core/types/address.js';
 import { agentOfId, idOfAgent, memberId, type AgentIndex } from '../../core/types/ids.js';
 import type { ClusterKey } from '../../keys/cluster-key.js';
 import {
@@ -295,11 +295,23 @@ export class PeerAuth {
     // While plaintext is allowed, a peer that is down or has no key is expected.
     if (this.#options.plain) return;
     if (error instanceof HandshakeError && error.code === 'unknown') {
+      if (this.#isReplaced(to)) return;
       peer.lacks = this.#keyring.keys[0].name;
       this.#options.log('warn', 'no-seal', this.refusalOf(to) ?? '');
     } else if (this.#options.now_ms() - peer.unknown_seal_ms < SEAL_EXPIRY_MS) {
       this.#options.log('warn', 'no-seal', `${name} sends datagrams but is unreachable over TCP: ${why}`);
     }
+  }
+
+  /** Whether a later member has the peer's address. It rejects the peer's name as it would an unknown key. */
+  #isReplaced(agent: AgentIndex): boolean {
+    const { self, here } = this.#options;
+    const place = this.#find(agent);
+    return [self, ...this.#peers.keys()].some((other) => {
+      if (other <= agent || place === undefined) return false;
+      const address = other === self ? here : this.#find(other);
+      return address !== undefined && sameAddress(address, place);
+    });
   }
 
   #hold(socket: Socket): void {

@@ -3,9 +3,9 @@ import { agentIndex } from '../../../src/core/types/ids.js';
 import { newKeyLine } from '../../../src/keys/cluster-key.js';
 import { parseKeyring, withNewKey } from '../../../src/keys/keyring.js';
 import { buildMutant, expectInTable, type SourcePatch } from '../../support/build-mutant.js';
-import { freePorts } from '../../support/cluster-ports.js';
+import { freePorts, LOOPBACK } from '../../support/cluster-ports.js';
 import { eventually } from '../../support/process.js';
-import { unknownKey } from '../../../src/net/agents/peer-auth.js';
+import { PeerAuth, unknownKey } from '../../../src/net/agents/peer-auth.js';
 import { waitForSeals, Member, type MemberOptions } from '../two-members.js';
 
 const text = newKeyLine();
@@ -110,6 +110,38 @@ describe('authentication between agents', () => {
           'their key files differ, or they belong to different clusters',
       );
     }
+  });
+
+  it('reports no missing key for a member whose replacement has its address', async () => {
+    const [one, two] = [await start(1), await start(2)];
+    await waitForSeals(one, two);
+    const address = { address: LOOPBACK, port: String(two.ports[1]) };
+    const warnings: string[] = [];
+    const auth = new PeerAuth({
+      self: agentIndex(2),
+      here: address,
+      keyring: old,
+      plain: false,
+      now_ms: () => one.now_ms,
+      log: (_level, _code, message) => void warnings.push(message),
+    });
+    let lookups = 0;
+    // The listener rejects a handshake for member 1, like any other node that is not that member.
+    auth.attach((agent) => {
+      if (agent === one.self) lookups++;
+      return address;
+    });
+    try {
+      await eventually('several rejected handshakes', () => {
+        one.now_ms += 1_000;
+        auth.renew([one.self], []);
+        return lookups > 4 ? true : undefined;
+      });
+    } finally {
+      auth.stop();
+    }
+    expect(auth.refusalOf(one.self)).to.equal(undefined);
+    expect(warnings).to.eql([]);
   });
 
   it('names the member with the wrong key file if other members reveal it', () => {
