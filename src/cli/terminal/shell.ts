@@ -28,6 +28,9 @@ export function suggestConfig(path: string | undefined, has_key_variable = false
   is_key_in_environment = has_key_variable;
 }
 
+/** Commands that name no node, and would address the default one. A configuration file names the right one. */
+const UNADDRESSED = /^(members|status|audit|transfer-leader|backup DIR|init --bootstrap)$/;
+
 /**
  * Rewrites the commands in a node's message so that they can be pasted here. The `--as FILE` placeholder is
  * replaced by `as`, or dropped if the environment names a credentials file.
@@ -37,6 +40,7 @@ export function asTyped(text: string, as: string | undefined, env = process.env)
   const known = as === undefined ? config : ` --as ${joinWords([as])}`;
   const is_known = known !== '' || is_key_in_environment || (env[CLIENT_VARIABLE] ?? '') !== '';
   return text.replaceAll(/"paxosd ([^"]*)"/g, (_, words: string) => {
+    if (UNADDRESSED.test(words)) return `"${commandLine(ownCommand())} ${words}${config}"`;
     // The program's supervisor does not know whether the cluster has a key.
     const typed = is_known ? words.replace(/ --as FILE$|(?<=^move-program \S+)$/, known) : words;
     return `"${commandLine(ownCommand())} ${typed}"`;

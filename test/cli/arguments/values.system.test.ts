@@ -18,7 +18,7 @@ import {
   wholeNumber,
 } from '../../../src/cli/arguments/values.js';
 import { defaultNodes } from '../../../src/cli/commands/members-request.js';
-import { asTyped } from '../../../src/cli/terminal/shell.js';
+import { asTyped, suggestConfig } from '../../../src/cli/terminal/shell.js';
 import { DEFAULT_TIMES } from '../../../src/core/state/state.js';
 import { SEGMENT_BYTES } from '../../../src/journal/segment.js';
 import { RECORD_BYTES } from '../../../src/server/recorder/flight-recorder.js';
@@ -71,6 +71,28 @@ describe('command-line argument parsing', () => {
     );
     expect(typed(undefined, { PAXOSD_CLIENT: 'x' })).to.equal('run "… remove 4 --ask 10.0.0.1:7001" first');
     expect(typed(undefined, {})).to.include('--as FILE');
+  });
+
+  it('adds the configuration file to a suggested command that would otherwise address the default node', () => {
+    const typed = (words: string): string => asTyped(`"paxosd ${words}"`, undefined, {});
+    suggestConfig('node.yaml');
+    try {
+      for (const words of [
+        'members',
+        'status',
+        'audit',
+        'transfer-leader',
+        'backup DIR',
+        'init --bootstrap',
+      ]) {
+        expect(typed(words)).to.include(` ${words} --config node.yaml"`);
+      }
+      for (const words of ['key client', 'recover --help', 'members 10.0.0.1:7001']) {
+        expect(typed(words)).to.include(` ${words}"`);
+      }
+    } finally {
+      suggestConfig(undefined);
+    }
   });
 
   it('documents the actual defaults of a node in the help', () => {

@@ -183,7 +183,7 @@ export class Trial {
   /** The remedy for a command that has met an election or a node that is still starting. */
   get retry(): Remedy {
     return {
-      printed: /try again|retry when|a running node|"paxosd members" shows|closed without a response/i,
+      printed: /try again|retry when|a running node|"paxosd members[^"]*" shows|closed without a response/i,
       follow: async () => {
         await this.site.start();
         await this.site.untilHealthy();
