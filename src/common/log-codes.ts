@@ -23,6 +23,8 @@ export const LOG_CODES = {
     'The application returned a different response than clients received. It is restarted, or is nondeterministic.',
   'app-exited': 'The application exited.',
   'app-failing': 'The application exited at the same entry three times in a row.',
+  'app-files-changed':
+    "The application's private directory changed while the node was stopped. It was moved aside, and a snapshot replaces it.",
   'app-hanging': 'A response is overdue by more than the request timeout.',
   'app-listener': "The application's private listener could not be closed.",
   'app-load-failed': 'The application exited while loading a snapshot.',

@@ -74,6 +74,8 @@ interface MetadataFields {
   readonly is_unchecked?: boolean | undefined;
   /** The only version that has used the files since they last matched the log; see `FileGuard`. */
   readonly used_by?: string | undefined;
+  /** Set from an orderly stop until the next start; see `recordStoppedFiles`. */
+  readonly files_stamp?: string | undefined;
   /**
    * The entries below this predate the first release that wrote this file. Earlier releases may have sent
    * responses to them.
@@ -160,6 +162,10 @@ export class ApplicationMetadata {
 
   get used_by(): string | undefined {
     return this.noted.used_by;
+  }
+
+  get files_stamp(): string | undefined {
+    return this.noted.files_stamp;
   }
 
   /** Changes `files` and `used_by` at once. The change is durable when this resolves. */
@@ -277,6 +283,7 @@ function read(text: string): MetadataFields {
       is_unknown,
       is_unchecked,
       used_by,
+      files_stamp,
       dependencies,
       guarded_version_at,
       needs_app,
@@ -295,6 +302,7 @@ function read(text: string): MetadataFields {
       ...readBlocked(blocked),
       ...readAudits(others),
       ...(typeof used_by === 'string' && { used_by }),
+      ...(typeof files_stamp === 'string' && { files_stamp }),
       ...(typeof dependencies === 'string' && { dependencies }),
       ...(isIndex(guarded_version_at) && { guarded_version_at: entryOf(Number(guarded_version_at)) }),
     };

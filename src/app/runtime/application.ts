@@ -78,7 +78,7 @@ export interface ApplicationOptions extends AppProgramOptions {
   /** Application metadata that persists across restarts of the node. */
   readonly note?: Pick<
     ApplicationMetadata,
-    'files' | 'is_unchecked' | 'used_by' | 'markFiles' | 'dependencies' | 'needs_app' | 'keep'
+    'files' | 'is_unchecked' | 'used_by' | 'files_stamp' | 'markFiles' | 'dependencies' | 'needs_app' | 'keep'
   >;
   /** Exchanges snapshot files with an application that runs as another user. */
   readonly exchange?: Pick<AppExchange, 'receive' | 'removeCopy' | 'close'> | undefined;

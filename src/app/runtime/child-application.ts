@@ -53,6 +53,7 @@ import { ReadCache } from './read-cache.js';
 import { isAppDirectoryUsed } from './runner/app-directory.js';
 import { AppProcess, type AppProcessCallbacks, type AppProcessOptions } from './runner/app-process.js';
 import { openOwnerCheckedListener } from './runner/owner-checked-listener.js';
+import { recordStoppedFiles } from './runner/stopped-files.js';
 import { SharedFileGuard } from './shared-files.js';
 import type { SaveRequest, SnapshotChecker, SnapshotFault } from './snapshot-check.js';
 import { StartingState } from './starting-state.js';
@@ -904,5 +905,20 @@ export class ChildApplication extends Application {
     this.#batcher.stop();
     await Promise.all([super.end(), this.#process?.stop()]);
     await this.options.exchange?.close();
+    await this.#recordFiles();
+  }
+
+  /** Never rejects. */
+  async #recordFiles(): Promise<void> {
+    const { directory, note, log } = this.options;
+    const is_replaceable = this.features.lacks_save !== true && this.cluster.ownSnapshots().length > 0;
+    if (directory === undefined || note === undefined || !is_replaceable) return;
+    await recordStoppedFiles(directory, note).catch((error: unknown) => {
+      log(
+        'warn',
+        'app-state-file',
+        `cannot record the state of the application's files: ${describeError(error)}`,
+      );
+    });
   }
 }

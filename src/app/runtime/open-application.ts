@@ -8,6 +8,7 @@ import { limitedLog, type Log } from '../../common/logging.js';
 import type { SnapshotSelector } from '../../cluster/snapshots/snapshot-selector.js';
 import { appDirectoryIn } from './runner/app-directory.js';
 import { AppExchange } from './runner/app-exchange.js';
+import { setChangedFilesAside } from './runner/stopped-files.js';
 import type { Application, ApplicationOptions } from './application.js';
 import { CheckpointStore } from './checkpoint-store.js';
 import { ChildApplication } from './child-application.js';
@@ -49,6 +50,8 @@ export async function openApplication(
   const findShared = async (pid: number): Promise<string | undefined> =>
     findSharedFile(pid, (await stat(data_dir)).birthtimeMs);
   const consumer = consumerOf(options);
+  const directory = consumer.has_versions ? appDirectoryIn(data_dir, user) : undefined;
+  if (directory !== undefined) await setChangedFilesAside(directory, note, log);
   const checkpoints = new CheckpointStore({
     storage: disk,
     directory: data_dir,
@@ -60,7 +63,7 @@ export async function openApplication(
     version: version === undefined ? undefined : parseAppVersion(version),
     is_guarded: key !== undefined,
     user,
-    directory: consumer.has_versions ? appDirectoryIn(data_dir, user) : undefined,
+    directory,
     place,
     findSharedFile: may_share_files ? findShared : undefined,
     hang_ms: timesFrom(options).request_timeout_ms,

@@ -62,6 +62,35 @@ describe('a node with the SQLite adapter', function () {
     expect(existsSync(`${path}.damaged`)).to.equal(true);
   });
 
+  it('serves no row of a database that was edited while the node was stopped, and keeps that file', async () => {
+    const all = await cluster(options);
+    const node = await all.leader();
+    const client = all.client();
+    const changed = join(node.directory, 'app-files.changed');
+    await client.request(insert(1));
+    await node.process.end('SIGTERM');
+    await node.start();
+    await client.request(insert(2));
+    expect(existsSync(changed), 'after a restart without an edit').to.equal(false);
+
+    await node.process.end('SIGTERM');
+    {
+      using other = new DatabaseSync(join(node.directory, 'app-files/app.db'));
+      other.exec('update t set id = 9 where id = 2');
+    }
+    await node.start();
+    expect((await client.read(IDS)).value).to.equal('[[1],[2]]');
+    expect(all.output).to.include(`moved to ${changed}`);
+    using kept = new DatabaseSync(join(changed, 'app.db'));
+    expect(kept.prepare('select max(id) as id from t').get()).to.deep.include({ id: 9 });
+
+    await client.request(insert(3));
+    await node.kill();
+    await node.start();
+    expect((await client.read(IDS)).value).to.equal('[[1],[2],[3]]');
+    expect(all.output.split(`moved to ${changed}`), 'after a crash').to.have.length(2);
+  });
+
   it('refuses a migration under the active version, and applies it once under a new one', async () => {
     const all = await cluster({ nodes: 1, default_times: true, starting: [] });
     const node = all.nodes[0]!;

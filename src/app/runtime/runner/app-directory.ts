@@ -2,8 +2,8 @@
  * The private directory of an application (spec.md, "Applications").
  *
  * A node runs one process at a time, whether active or standby, so one directory per node is never shared. It
- * outlives restarts and versions. The node does not read it: `decideStart` judges its contents like any other
- * files of the application.
+ * outlives restarts and versions. The node does not read the files: `decideStart` judges them like any other
+ * files of the application, after `setChangedFilesAside`.
  */
 import { chown, mkdir, readdir } from 'node:fs/promises';
 import { resolve } from 'node:path';

@@ -10,6 +10,7 @@ import { resolveLinks } from '../../sqlite/paths.js';
 const NODE_ENTRIES = [
   'answers',
   'app-files',
+  'app-files.changed',
   'application.json',
   'attachments',
   'backup-verification',

@@ -1,0 +1,68 @@
+/**
+ * Detects a change of the application's private directory while the node is stopped. An edited database still has a
+ * valid token, so the application would resume from it, and serve clients until the next audit.
+ *
+ * A stopping node records a stamp of the files. If the next start finds another, it moves the directory aside. The
+ * application then starts without files, as on a new node, and loads a snapshot. A crash leaves no stamp, so only
+ * an audit finds an edit after it.
+ */
+import { hash } from 'node:crypto';
+import { mkdir, readdir, realpath, rename, rm, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { describeError, hasCode } from '../../../common/errors.js';
+import type { Log } from '../../../common/logging.js';
+import type { ApplicationMetadata } from '../../../journal/application-metadata.js';
+import type { AppDirectory } from './app-directory.js';
+
+type Note = Pick<ApplicationMetadata, 'files_stamp' | 'keep'>;
+
+const CHANGED = "another program has opened or changed the application's files while the node was stopped";
+
+/** Call when the application has exited for the last time, if a snapshot could replace its files. */
+export async function recordStoppedFiles({ path }: AppDirectory, note: Note): Promise<void> {
+  await note.keep({ files_stamp: await stampOf(path) });
+}
+
+/** Call before the application's first start. */
+export async function setChangedFilesAside({ path }: AppDirectory, note: Note, log: Log): Promise<void> {
+  if (note.files_stamp === undefined) return;
+  const stamp = await stampOf(path);
+  if (stamp !== undefined && stamp !== note.files_stamp) {
+    const changed = await moveAside(path).catch((error: unknown) => {
+      const text = `${CHANGED}, and the node cannot move them: ${describeError(error)}. Move them out of ${path}`;
+      throw new Error(text, { cause: error });
+    });
+    const text = `${CHANGED}, so they were moved to ${changed}, and a snapshot replaces them. Change data only through requests`;
+    log('warn', 'app-files-changed', text);
+  }
+  await note.keep({ files_stamp: undefined });
+}
+
+/** Resolves to the new path. The directory may be a link to another disk, where the files must stay. */
+async function moveAside(path: string): Promise<string> {
+  const real = await realpath(path);
+  const changed = `${real}.changed`;
+  await rm(changed, { recursive: true, force: true });
+  await rename(real, changed);
+  await mkdir(real, { mode: 0o700 });
+  return changed;
+}
+
+/**
+ * Covers the names, sizes and modification times of the files; undefined if there are none. Subdirectories are
+ * omitted, because walking them could delay a stop without bound.
+ */
+async function stampOf(path: string): Promise<string | undefined> {
+  const entries = await readdir(path, { withFileTypes: true }).catch((error: unknown) => {
+    if (hasCode(error, 'ENOENT')) return [];
+    throw error;
+  });
+  const names = entries.filter((entry) => entry.isFile()).map(({ name }) => name);
+  if (names.length === 0) return undefined;
+  const lines: string[] = [];
+  for (const name of names.sort()) {
+    const { size, mtimeMs } = await stat(join(path, name));
+    lines.push(`${name}/${size}/${mtimeMs}`);
+  }
+  return hash('sha256', lines.join('/'));
+}
