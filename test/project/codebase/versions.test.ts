@@ -8,8 +8,8 @@ import { filesBelow, read, ROOT } from './source-files.js';
 
 /** The text that precedes each occurrence of the version. */
 const BEFORE = [
-  // Files and modules, as in: npm install paxosd-1.2.3.tgz.
-  String.raw`\bpaxosd(?:-client)?(?:@v|[-_:])`,
+  // Files and images, as in: npm install paxosd-1.2.3.tgz.
+  String.raw`\bpaxosd(?:-client)?[-_:]`,
   // The column RELEASE of "paxosd members".
   String.raw`:\d+ {2}(?:primary|replica|leader|follower)\b.+ {2}`,
   String.raw`"release":"`,
@@ -45,6 +45,11 @@ describe('code base, the version', () => {
     expect(outdated).to.deep.equal([]);
     // To update it: npm install --package-lock-only.
     expect(JSON.parse(read('package-lock.json'))).to.have.property('version', VERSION);
+  });
+
+  it('is not that of the Go module, because Go rejects v2 or later for a path without that suffix', () => {
+    const required = FILES.flatMap((file) => read(file).match(/-require=paxosd@\S+/g) ?? []);
+    expect([...new Set(required)]).to.deep.equal(['-require=paxosd@v0.0.0']);
   });
 
   it('is found by each pattern', () => {
