@@ -8,6 +8,8 @@
  * - `cursor` fails to delete a row of the open transaction, as a cursor of bbolt does.
  * - `sequence` takes its ids from a counter that survives a crash, as in PostgreSQL.
  * - `lossy-load` loses a column in `load`.
+ * - `merging-load` keeps the rows that the snapshot lacks.
+ * - `constant-digest` supplies a digest that ignores the state.
  *
  * Other traits:
  * - `json` saves JSON, whose bytes differ in every snapshot, and `digest` adds a digest of it.
@@ -96,6 +98,7 @@ function save(file: string): object {
   const state = stateOf(database);
   if (has('json')) writeFileSync(file, JSON.stringify({ ...state, saved_ms: performance.now() }));
   else database.prepare('vacuum into ?').run(file);
+  if (has('constant-digest')) return { digest: 'constant' };
   return has('digest') ? { digest: createHash('sha256').update(JSON.stringify(state)).digest('hex') } : {};
 }
 
@@ -104,8 +107,8 @@ function load(file: string): void {
     ? (JSON.parse(readFileSync(file, 'utf8')) as ReturnType<typeof stateOf>)
     : stateOf(new DatabaseSync(file, { readOnly: true }));
   store('loaded');
-  database.exec('delete from accounts');
-  const insert = database.prepare('insert into accounts values (?, ?, ?)');
+  if (!has('merging-load')) database.exec('delete from accounts');
+  const insert = database.prepare('replace into accounts values (?, ?, ?)');
   for (const [id, name, note] of rows) insert.run(id, name, has('lossy-load') ? 0 : note);
   database.exec(`delete from sqlite_sequence; insert into sqlite_sequence values ('accounts', ${counter})`);
   setSequence(counter);

@@ -56,6 +56,20 @@ describe('paxosd conform app, comparing states', () => {
     }
   });
 
+  it('does not take a digest that never changes as evidence of equal states', async () => {
+    for (const finding of await findings('json constant-digest cursor', [
+      'deterministic-state',
+      'commit-points',
+    ])) {
+      expect(finding).to.match(/^untold: .*the digest is the same before and after/);
+    }
+  });
+
+  it('names `load` if a run continues with the rows of the previous one', async () => {
+    const [finding] = await findings('merging-load own-commits', ['deterministic'], ['count', 'open dee']);
+    expect(finding).to.match(/^broken: .*`load` must replace/);
+  });
+
   it('compares the responses for different commit points, even if it cannot compare the states', async () => {
     const [finding] = await findings('json cursor', ['commit-points'], [...VALUES, 'count']);
     expect(finding).to.match(/^broken: .*"count".* with a commit after every value/);

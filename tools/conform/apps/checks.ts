@@ -173,12 +173,11 @@ const STATES: readonly AppCheck[] = [
     run: async (harness) => {
       const first = await runThrough(await harness.start(), harness.values);
       await pause(SECOND_MS);
-      compare(
-        harness.values,
-        first,
-        await runThrough(await harness.start(), harness.values),
-        'in its next run',
-      );
+      const second = await harness.start();
+      const hint = second.commits
+        ? '. That run began with a snapshot of the initial state, with which `load` must replace the whole database'
+        : '';
+      compare(harness.values, first, await runThrough(second, harness.values), `in its next run${hint}`);
     },
   },
   {

@@ -148,8 +148,24 @@ async function plainRun(harness: AppHarness, needs: 'saves' | 'resume'): Promise
   return history.finish();
 }
 
+/** Equal digests are no evidence if the initial state has that digest too, because it may ignore the state. */
+async function requireChangedDigest(harness: AppHarness, { state }: Result): Promise<void> {
+  if (state.kind !== 'digest') return;
+  const history = await History.start(harness, 'saves', []);
+  const initial = await history.finish();
+  if (compareStates(initial.state, state).outcome !== 'equal') return;
+  throw new Inconclusive(
+    'the states were not compared: the digest is the same before and after the values. ' +
+      'Make it cover the whole state, or pass requests that change the state with --value',
+  );
+}
+
 /** Each key of `others` says how that run differed. A violation in any of them outranks an inconclusive result. */
-function expectSame(expected: Result, others: Readonly<Record<string, Result>>): void {
+async function expectSame(
+  harness: AppHarness,
+  expected: Result,
+  others: Readonly<Record<string, Result>>,
+): Promise<void> {
   const values = expected.steps.map((step) => (typeof step === 'string' ? step : step.value));
   let is_compared = true;
   for (const [why, { responses, state }] of Object.entries(others)) {
@@ -165,12 +181,13 @@ function expectSame(expected: Result, others: Readonly<Record<string, Result>>):
     is_compared &&= comparison.outcome === 'equal';
   }
   if (!is_compared) throw new Inconclusive(`the states were not compared: ${NOT_COMPARED_REASON}`);
+  await requireChangedDigest(harness, expected);
 }
 
 async function expectRepeatable(harness: AppHarness, first: Result): Promise<void> {
   await pause(SECOND_MS);
   const second = await History.start(harness, 'saves', first.steps);
-  expectSame(first, { 'in its next run': await second.finish() });
+  await expectSame(harness, first, { 'in its next run': await second.finish() });
 }
 
 /** Like `expectSame`, but does not blame `others` if even a run that differs in nothing has another state. */
@@ -180,7 +197,7 @@ async function expectUnaffected(
   others: Readonly<Record<string, Result>>,
 ): Promise<void> {
   try {
-    expectSame(first, others);
+    await expectSame(harness, first, others);
   } catch (error) {
     if (error instanceof Violation) {
       await expectRepeatable(harness, first).catch((cause: unknown) => {
@@ -211,7 +228,7 @@ export const STATE_CHECKS: readonly Check<AppHarness>[] = [
       const second = await History.start(harness, 'saves', first.steps);
       await second.execute(harness.values.length);
       await second.reload();
-      expectSame(first, { 'after loading its snapshot': await second.finish() });
+      await expectSame(harness, first, { 'after loading its snapshot': await second.finish() });
     },
   },
   {
