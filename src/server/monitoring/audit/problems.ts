@@ -24,7 +24,8 @@ export const REWRITE_WARNING =
 
 const NONDETERMINISM =
   'The application is probably nondeterministic: look for a stored clock reading or random number, or for rows ' +
-  'that it inserts at its start. "paxosd conform app -- COMMAND" finds those.';
+  'that it inserts at its start. Otherwise its digest may include the token, or its load may not replace the ' +
+  'whole state. "paxosd conform app --value REQUEST -- COMMAND" finds those.';
 
 const NO_FAILOVER = `${NONDETERMINISM} Until you deploy a fix as a new version, there is no automatic failover.`;
 

@@ -43,6 +43,11 @@ describe('monitoring: the problems of audits', () => {
     }
   });
 
+  it('names the causes of an unexplained difference that a deterministic application can have', () => {
+    const [problem] = problemsIn(audited(), inDoubt('unexplained', ''));
+    expect(problem?.advice).to.match(/digest.*token.*load.*--value/);
+  });
+
   it('shows one problem for nodes that differ alike, and for their files', () => {
     const set_aside = [file('unexplained')];
     const problems = problemsIn({}, inDoubt('adopted', '', set_aside), inDoubt('unexplained', '', set_aside));
