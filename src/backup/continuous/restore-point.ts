@@ -271,6 +271,6 @@ export function explainDamage(error: unknown, { path, bases }: History): unknown
   error.message +=
     offers.length > 0
       ? `. The backup can be restored ${offers.join(', and ')}`
-      : '. Recover that object, or choose another timeline from "paxosd backup --list"';
+      : '. Recover that object, or choose another timeline from "paxosd backup --list URL"';
   return error;
 }

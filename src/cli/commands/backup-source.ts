@@ -158,7 +158,7 @@ async function fetchInto(
     id < history.timeline.id && !ancestors.includes(id);
   if (name === undefined && catalog.histories.some(({ timeline }) => isUnrelated(timeline))) {
     report(
-      'The backup also has earlier timelines that this one does not continue; see "paxosd backup --list".',
+      'The backup also has earlier timelines that this one does not continue; see "paxosd backup --list URL".',
     );
   }
   await download(archive, directory, {

@@ -45,7 +45,7 @@ import { OptionError } from '../../options/options.js';
 import { ping } from './ping.js';
 import { placementOf } from './placement.js';
 import { VERIFICATION_DIRECTORY, type BackupProgress, type UploaderReport } from './protocol.js';
-import { DAY_MS, TIMELINE_PROBLEMS, type BackupProblem, type BackupStatus } from './status.js';
+import { backupCommand, DAY_MS, timelineProblem, type BackupProblem, type BackupStatus } from './status.js';
 import { StoreCheck } from './store-check.js';
 import { timestampEntry, withTimestamp } from './timestamp.js';
 import { reserveLogHashes, uploadSource, type UploadSourceOptions } from './upload-source.js';
@@ -513,14 +513,15 @@ export class NodeBackup {
         advice: "Check the store, and the leader's log and network.",
       });
     }
+    const settings = this.#settings;
     const unverified_ms = started_ms === 0 ? 0 : time_ms() - (verified_ms || started_ms);
-    if (unverified_ms > MAX_UNVERIFIED_MS) {
+    if (settings !== undefined && unverified_ms > MAX_UNVERIFIED_MS) {
       found.set('unverified', {
         text: `The backup has not been verified for ${durationText(unverified_ms)}.`,
-        advice: 'Old objects are not deleted meanwhile. Run "paxosd backup --check".',
+        advice: `Old objects are not deleted meanwhile. Run ${backupCommand('--check', settings)}.`,
       });
     }
-    const restart = TIMELINE_PROBLEMS[reason];
+    const restart = settings && timelineProblem(reason, settings);
     if (restart !== undefined && time_ms() - started_ms < DAY_MS) found.set(reason, restart);
     for (const [key, problem] of this.#members.problems) found.set(key, problem);
     return found;

@@ -1,5 +1,7 @@
 import { durationText } from '../../core/types/duration.js';
 import type { RequestCounts } from '../../object-store/object-store.js';
+import type { BackupOptions } from '../../options/backup-options.js';
+import { joinWords } from '../../process/shell-words.js';
 
 /** The state of the continuous backup, as one node sees it. Times ending in `_at_ms` are Unix times. */
 export interface BackupStatus {
@@ -71,21 +73,32 @@ export function backupText(status: BackupStatus, now_ms: number): string {
   ].join(' ');
 }
 
+type Store = Pick<BackupOptions, 'url' | 'key_file'>;
+
+/** A command that inspects the store, in the quotes of an advice. */
+export function backupCommand(flag: '--list' | '--check', { url, key_file }: Store): string {
+  const key = key_file === undefined ? [] : ['--backup-key', key_file];
+  return `"paxosd backup ${joinWords([flag, url, ...key])}"`;
+}
+
 /** The problem to report during the first day of a timeline that was started for this reason. */
-export const TIMELINE_PROBLEMS: Readonly<Record<string, BackupProblem | undefined>> = {
-  diverged: {
-    text: "The backup differed from this cluster's log or could not be compared with it, so a new timeline was started.",
-    advice:
-      'A disk may have been rolled back, or a copy of this cluster may use the same URL. See "paxosd backup --list".',
-  },
-  gap: {
-    text: 'The backup has a gap, because it was interrupted for too long or was switched off.',
-    advice: 'A new timeline was started. "paxosd backup --list" shows the restorable periods.',
-  },
-  damaged: {
-    text: 'The backup had missing or damaged objects, so a new timeline was started.',
-    advice:
-      'Check for lifecycle rules, other clients that delete objects, ' +
-      'and a directory that is not mounted on every node. See "paxosd backup --list".',
-  },
-};
+export function timelineProblem(reason: string, store: Store): BackupProblem | undefined {
+  const list = backupCommand('--list', store);
+  const problems: Readonly<Record<string, BackupProblem>> = {
+    diverged: {
+      text: "The backup differed from this cluster's log or could not be compared with it, so a new timeline was started.",
+      advice: `A disk may have been rolled back, or a copy of this cluster may use the same URL. See ${list}.`,
+    },
+    gap: {
+      text: 'The backup has a gap, because it was interrupted for too long or was switched off.',
+      advice: `A new timeline was started. ${list} shows the restorable periods.`,
+    },
+    damaged: {
+      text: 'The backup had missing or damaged objects, so a new timeline was started.',
+      advice:
+        'Check for lifecycle rules, other clients that delete objects, ' +
+        `and a directory that is not mounted on every node. See ${list}.`,
+    },
+  };
+  return problems[reason];
+}
