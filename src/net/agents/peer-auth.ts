@@ -345,11 +345,14 @@ export function unknownKey({ self, peer, key_name, with_key, lacking }: UnknownK
   const what = `${there} does not have the key ${key_name} of ${here}`;
   const list = (agents: readonly AgentIndex[]): string =>
     new Intl.ListFormat('en-GB').format(agents.map((agent) => `member ${nameOf(agent)}`));
+  // A node rejects a handshake for another cluster or member as it would an unknown key.
+  const otherwise =
+    'If the files are equal, the nodes belong to different clusters, as after a restore: stop those of the old one';
   if (with_key.length > 0) {
-    return `${what}, which ${list(with_key)} ${with_key.length === 1 ? 'has' : 'have'}: copy the key file of ${here} to ${there}`;
+    return `${what}, which ${list(with_key)} ${with_key.length === 1 ? 'has' : 'have'}: copy the key file of ${here} to ${there}. ${otherwise}`;
   }
   if (lacking.length > 0) {
-    return `${what}, and neither ${lacking.length === 1 ? 'does' : 'do'} ${list(lacking)}: copy their key file to ${here}`;
+    return `${what}, and neither ${lacking.length === 1 ? 'does' : 'do'} ${list(lacking)}: copy their key file to ${here}. ${otherwise}`;
   }
   return `${what}: their key files differ, or they belong to different clusters`;
 }

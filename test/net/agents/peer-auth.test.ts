@@ -147,10 +147,10 @@ describe('authentication between agents', () => {
   it('names the member with the wrong key file if other members reveal it', () => {
     const refusal = { self: agentIndex(0), peer: agentIndex(1), key_name: 'ab', with_key: [], lacking: [] };
     expect(unknownKey({ ...refusal, with_key: [agentIndex(2)] })).to.match(
-      /which member 3 has: copy the key file of this node \(member 1\) to member 2$/,
+      /which member 3 has: copy the key file of this node \(member 1\) to member 2\. .*restore/,
     );
     expect(unknownKey({ ...refusal, lacking: [agentIndex(2), agentIndex(3)] })).to.match(
-      /and neither do member 3 and member 4: copy their key file to this node \(member 1\)$/,
+      /and neither do member 3 and member 4: copy their key file to this node \(member 1\)\. .*restore/,
     );
   });
 
