@@ -20,12 +20,12 @@ describe('the bundle', () => {
     expect(modules).to.include('NativeModule http\n').and.not.include('undici');
   });
 
-  it('of paxosd cluster omits the node, and that of paxosd start the other commands', () => {
+  it('of paxosd cluster or status omits the node, and that of paxosd start the other commands', () => {
     // The bundler wraps long lines, also within strings.
     const sources = ENTRY_POINTS.map((file) => read(file).replaceAll('\\\n', ''));
     const has = (text: string): boolean[] => sources.map((source) => source.includes(text));
-    expect(has('an agent can be started only once')).to.deep.equal([true, true, false]);
-    expect(has('generate or check a configuration file')).to.deep.equal([true, false, false]);
+    expect(has('an agent can be started only once')).to.deep.equal([true, true, false, false]);
+    expect(has('generate or check a configuration file')).to.deep.equal([true, false, false, false]);
   });
 
   it('contains no mutant switch, and neither does src', () => {
