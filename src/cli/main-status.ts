@@ -1,5 +1,6 @@
 import { addNodeFlags } from './arguments/node-flags.js';
 import { commandTree } from './command-tree.js';
+import { addDefaultCluster } from './commands/default-cluster.js';
 import { addInit } from './commands/init.js';
 import { addMembers } from './commands/members.js';
 import { addStatus } from './commands/status.js';
@@ -13,6 +14,7 @@ export function main(): Promise<void> {
       addNodeFlags(program.command('start'), 'start');
       addStatus(program);
       addMembers(program);
+      addDefaultCluster(program);
     }),
   );
 }

@@ -1,5 +1,6 @@
 import { rejects } from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { Command } from 'commander';
@@ -9,6 +10,8 @@ import type { MembersResponse } from '../../../src/cli/commands/members-request.
 import { configPathOf, onlyConfigIn } from '../../../src/cli/config/default-config.js';
 import { makeKeyFile } from '../../../src/keys/key-file.js';
 import { splitWords } from '../../../src/process/shell-words.js';
+import { paxosd, runToEnd } from '../../support/process.js';
+import { lacks, skipIf } from '../../support/skipping.js';
 import { useTempDirectory } from '../../support/temp-directory.js';
 import { run } from '../support.js';
 
@@ -39,6 +42,26 @@ describe('the configuration file of an administration command', () => {
     expect(await after({ ok: false, error: 'not-allowed: no token', is_refused: true })).to.equal(
       file('notes.yaml'),
     );
+  });
+
+  it('is the default in each entry point of paxosd', async function () {
+    // The namespaces hide the host's /etc/paxosd, and any node on its default port.
+    const namespaces = ['--map-root-user', '--mount', '--net'];
+    skipIf(this, lacks('namespaces', spawnSync('unshare', [...namespaces, 'true']).status === 0));
+    mkdirSync(file('paxosd'));
+    writeFileSync(file('paxosd/notes.yaml'), 'listen: 127.0.0.1:7005\n');
+    const isolated = [
+      'unshare',
+      ...namespaces,
+      'sh',
+      '-c',
+      'mount --bind "$0" /etc && exec "$@"',
+      directory(),
+    ];
+    for (const words of [['members'], ['backup', file('monday')]]) {
+      const { stderr } = await runToEnd([...isolated, ...paxosd(...words)]);
+      expect(stderr, words[0]).to.include('using /etc/paxosd/notes.yaml').and.include('127.0.0.1:7005');
+    }
   });
 
   it('is the default of drill --check, but not of backup --check, which needs no node', () => {
