@@ -129,7 +129,9 @@ async function tryJoin(
   const invited = await request(`join ${name}`);
   if (invited.ok) return { id: await acceptInvitation(dataDir, { self, listen }, invited.value) };
   if (!invited.error.startsWith('change-refused')) return { waiting: invited.error };
-  if (found.list.members.findLast(({ address }) => address === name)?.role === 'voter') {
+  const member = found.list.members.findLast(({ address }) => address === name);
+  // A demoted member of a pair has voted too, and cannot return without its directory.
+  if (member?.role === 'voter' || (member?.role === 'joining' && member.demoted === true)) {
     throw failure(`${dataDir} is empty, so check that its disk is mounted: ${withoutCode(invited.error)}`);
   }
   const added = await request(`add ${name}${learner ? ' learner' : ''}`);

@@ -1,9 +1,11 @@
+import { rejects } from 'node:assert/strict';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
-import { createServer } from 'node:net';
+import { createServer, type AddressInfo } from 'node:net';
 import { expect } from 'chai';
 import { split } from 'shlex';
+import { joinCluster } from '../../../src/cli/commands/join.js';
 import { ownAddress, withOwnFronts, type LocalNetwork } from '../../../src/cli/commands/own-address.js';
 import { sharedStartFlags, startArguments } from '../../../src/cli/commands/start-line.js';
 import { createProgram } from '../../../src/cli/program.js';
@@ -175,6 +177,37 @@ describe('paxosd start --join', function () {
     const again = start(1);
     await again.logged('started');
     expect([...again.log('join'), ...again.log('join-waits')]).to.eql([]);
+  });
+
+  it('names the remedy if the demoted member of a pair has lost its directory', async () => {
+    const refusal = 'change-refused: if that is lost, run "paxosd replace"';
+    const list = {
+      leader: 2,
+      change: 'member 1 is demoted and will rejoin',
+      members: [{ id: 1, address: addresses[0], role: 'joining', demoted: true }],
+    };
+    const leader = createServer((socket) => {
+      socket.on('error', () => socket.destroy());
+      socket.once('data', (line) => {
+        const { members } = JSON.parse(String(line)) as { members: string };
+        const response =
+          members === 'list'
+            ? { type: 8, request: { noset: true }, members, value: JSON.stringify(list) }
+            : {
+                type: 16,
+                error: members.startsWith('join') ? refusal : 'change-refused: the address is in use',
+              };
+        socket.end(`${JSON.stringify(response)}\n`);
+      });
+    });
+    await once(leader.listen(0, '127.0.0.1'), 'listening');
+    const flags = {
+      dataDir: path('node-0'),
+      listen: parseAddress(addresses[0]!, 'test'),
+      join: [parseAddress(`127.0.0.1:${(leader.address() as AddressInfo).port}`, 'test')],
+    };
+    const joined = joinCluster(flags, (_level, _code, text) => expect.fail(text));
+    await rejects(joined, /disk is mounted: if that is lost, run/).finally(() => leader.close());
   });
 
   itSlow('never replaces a voter or creates a second cluster after the loss of a disk', async () => {
