@@ -1,7 +1,12 @@
 import { expect } from 'chai';
 import { nodeOptions } from '../../src/cli/config/config-flag.js';
 import { createProgram } from '../../src/cli/program.js';
-import { accessKeyText, parseBackupRequest, withCredentials } from '../../src/cli/setup/remote/backup.js';
+import {
+  accessKeyText,
+  parseBackupRequest,
+  storeRefusal,
+  withCredentials,
+} from '../../src/cli/setup/remote/backup.js';
 import { editSettings } from '../../src/cli/setup/remote/config-edit.js';
 import { parseLogin } from '../../src/cli/setup/remote/logins.js';
 import { managedNode } from '../../src/cli/setup/remote/node-update.js';
@@ -149,6 +154,12 @@ last-resort: true
       'set both',
     );
     expect(() => parseBackupRequest('/mnt/backup', env)).to.throw('expected s3://');
+  });
+
+  it('blame the access key only if the store has rejected it', () => {
+    expect(storeRefusal('HTTP 403 SignatureDoesNotMatch')).to.include('rejects the access key');
+    expect(storeRefusal('HTTP 404 NoSuchBucket')).to.include('NoSuchBucket').and.not.include('access key');
+    expect(storeRefusal('the backup is empty')).to.equal(undefined);
   });
 
   it('say if the access key stays, and that sudo may have removed the new one', () => {

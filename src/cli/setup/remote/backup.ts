@@ -33,7 +33,7 @@ const KEY_BYTES = 32;
  * one that only the settings of the node's unit make reachable.
  */
 const OTHER_BACKUP = /is encrypted with another key|is not encrypted/;
-const DENIED = /InvalidAccessKeyId|SignatureDoesNotMatch|AccessDenied|NoSuchBucket/;
+const DENIED = /InvalidAccessKeyId|SignatureDoesNotMatch|AccessDenied/;
 
 /** The encryption of the backup. An existing one may have none. */
 type Encryption = { readonly path: string; readonly text: string } | undefined;
@@ -207,7 +207,14 @@ async function storeObstacles(
       `${url} has a backup that this cluster's key cannot read. Choose another prefix for a new backup.`,
     ];
   }
-  return DENIED.test(cause) ? [`${shell.host}: The store rejects the access key: ${cause}`] : [];
+  const refusal = storeRefusal(cause);
+  return refusal === undefined ? [] : [`${shell.host}: ${refusal}`];
+}
+
+/** Describes an error of `paxosd backup --list`; undefined if a node might not have it. */
+export function storeRefusal(cause: string): string | undefined {
+  if (cause.includes('NoSuchBucket')) return `The store has no such bucket: ${cause}`;
+  return DENIED.test(cause) ? `The store rejects the access key: ${cause}` : undefined;
 }
 
 /** Returns those files that differ on the machine, with the configuration last. */
