@@ -97,7 +97,9 @@ const INELIGIBLE_PAIR: PairStatus = {
 /** Joins the sentences of a `PairStatus`; undefined if there is none, or if it is not in the state `only`. */
 export function pairText(pair: PairStatus | undefined, only = pair?.state): string | undefined {
   if (pair === undefined || pair.state !== only) return undefined;
-  return [pair.text, pair.advice, pair.command].filter((part) => part !== undefined).join(' ');
+  // `asTyped` completes only a quoted command.
+  const command = pair.command === undefined ? undefined : `"${pair.command}"`;
+  return [pair.text, pair.advice, command].filter((part) => part !== undefined).join(' ');
 }
 
 export interface MemberStatus {

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { membersText } from '../../../src/cli/terminal/members-table.js';
+import { asTyped } from '../../../src/cli/terminal/shell.js';
 import type { MemberList, MemberStatus } from '../../../src/cluster/members/member-list.js';
 
 /**
@@ -30,6 +31,14 @@ describe('the members table', () => {
     );
     // The text comes from another node.
     expect(below(['a', 'a', '\u001b[2J'])[0]).to.include('runs \\u{1b}[2J.');
+  });
+
+  it("completes the command of a pair with the caller's credentials", () => {
+    const command = 'paxosd replace 2 HOST:PORT --ask 10.0.0.1:7001 --as FILE';
+    const pair = { state: 'alone', text: 'Member 1 runs alone.', command } as const;
+    const list = { self: 1, leader: 1, answering: 1, may_fail: 0, change: null, waits_for: null };
+    const text = asTyped(membersText({ ...list, members: [], pair }, true), 'ops.client');
+    expect(text).to.include('--ask 10.0.0.1:7001 --as ops.client');
   });
 
   it('moves a long member state below the table', () => {
