@@ -12,8 +12,28 @@ const BUSY_TIMEOUT_MS = 2000;
 
 const EXECUTING_METHODS = ['run', 'get', 'all', 'iterate'];
 
+const SETTING = 'would change the connection for later requests; call it in `open`';
+const FILE = 'copies a file that differs between nodes; query your own tables';
+
+/** The methods of either driver that only `open` and the adapter may call, and the reason. */
+const RESERVED_METHODS = {
+  aggregate: SETTING,
+  backup: FILE,
+  close: "would end the adapter's transaction; leave the connection open",
+  createModule: SETTING,
+  defaultSafeIntegers: SETTING,
+  deserialize: FILE,
+  enableDefensive: SETTING,
+  function: SETTING,
+  loadExtension: SETTING,
+  serialize: FILE,
+  setAuthorizer: SETTING,
+  table: SETTING,
+  unsafeMode: SETTING,
+};
+
 type Method = (this: unknown, ...args: unknown[]) => unknown;
-type Methods = Record<string, Method | undefined>;
+type Methods = Record<string | symbol, Method | undefined>;
 
 /** How the application's code has ended. Unless `error` is present, it has returned `value`. */
 export type Outcome = { readonly value: unknown } | { readonly error: unknown };
@@ -22,6 +42,7 @@ export class GuardedConnection<Db extends SqliteConnection> {
   readonly functions: SqlFunctions;
   readonly #db: Db;
   readonly #prepare: (sql: string) => unknown;
+  readonly #close: () => unknown;
   readonly #statements = new Map<string, Statement>();
   /** An unfinished iterator would keep its statement running, and so prevent a commit. */
   readonly #iterators = new Set<Iterator<unknown>>();
@@ -33,6 +54,7 @@ export class GuardedConnection<Db extends SqliteConnection> {
     const db = open(path);
     this.#db = db;
     this.#prepare = db.prepare.bind(db);
+    this.#close = db.close.bind(db);
     db.exec(`pragma busy_timeout = ${BUSY_TIMEOUT_MS}`);
     this.functions = new SqlFunctions(db, open(':memory:'));
     this.#guard(db as unknown as Methods);
@@ -74,7 +96,7 @@ export class GuardedConnection<Db extends SqliteConnection> {
     this.#is_lent = true;
     const outcome = attempt(code, this.#db);
     this.#is_lent = false;
-    for (const iterator of this.#iterators) iterator.return?.();
+    for (const iterator of this.#iterators) finish(iterator);
     this.#iterators.clear();
     const error: unknown = this.#ending_error;
     if (kindOf(error) !== 'deterministic') throw error;
@@ -83,10 +105,16 @@ export class GuardedConnection<Db extends SqliteConnection> {
 
   close(): void {
     this.functions.close();
-    this.#db.close();
+    this.#close();
   }
 
   #guard(db: Methods): void {
+    for (const [name, reason] of Object.entries(RESERVED_METHODS)) {
+      this.#wrap(db, name, () => {
+        throw new RefusedSql(`${name}() ${reason}`);
+      });
+    }
+    if (Symbol.dispose in db) db[Symbol.dispose] = db['close'];
     this.#wrap(db, 'exec', (sql) => checkSql(sql as string));
     this.#wrap(db, 'pragma', (text) => checkSql(`pragma ${text as string}`));
     this.#wrap(
@@ -153,6 +181,15 @@ export class GuardedConnection<Db extends SqliteConnection> {
       if (kindOf(error) !== 'deterministic' || !this.is_in_transaction) this.#ending_error ??= error;
       throw error;
     }
+  }
+}
+
+function finish(iterator: Iterator<unknown>): void {
+  try {
+    iterator.return?.();
+  } catch (error) {
+    // The handler has closed the statement, as `using` does.
+    if ((error as NodeJS.ErrnoException).code !== 'ERR_INVALID_STATE') throw error;
   }
 }
 

@@ -4,6 +4,7 @@ import { DatabaseSync } from 'node:sqlite';
 import BetterDatabase from 'better-sqlite3';
 import { expect } from 'chai';
 import { AppError, SqliteApp, TestDriver, type TimedRequest } from '../../../../clients/typescript/index.js';
+import type { SqliteConnection } from '../../../../clients/typescript/sqlite/driver.js';
 
 const START_MS = 1_000_000;
 
@@ -24,6 +25,42 @@ const orders = new SqliteApp({
       `${order} ${outcome || 'due'}${answer} ${time_ms - START_MS}`,
     );
   },
+});
+
+describe('the connection of a handler', () => {
+  function driverFor<Db extends SqliteConnection>(open: (path: string) => Db, use: (db: Db) => unknown) {
+    const handle = (db: Db, value: string): string => {
+      if (value === 'use') use(db);
+      return 'ok';
+    };
+    return new TestDriver(new SqliteApp({ open, migrations: [], handle }));
+  }
+
+  const openBuiltin = (path: string): DatabaseSync => new DatabaseSync(path);
+  const openBetter = (path: string): BetterDatabase.Database => new BetterDatabase(path);
+
+  it('cannot be closed, or changed for later requests', async () => {
+    const drivers = [
+      driverFor(openBuiltin, (db) => db.close()),
+      driverFor(openBuiltin, (db) => db[Symbol.dispose]()),
+      driverFor(openBuiltin, (db) => db.function('one', () => 1)),
+      driverFor(openBetter, (db) => db.close()),
+      driverFor(openBetter, (db) => db.defaultSafeIntegers()),
+    ];
+    for (using driver of drivers) {
+      await rejects(driver.request('use'), { name: 'RefusedSql' });
+      expect(await driver.request('')).to.equal('ok');
+    }
+  });
+
+  it('permits closing a statement whose rows were not all read', async () => {
+    using driver = driverFor(openBuiltin, (db) => {
+      const statement = db.prepare('values (1), (2)');
+      statement.iterate().next();
+      (statement as Partial<Disposable>)[Symbol.dispose]?.();
+    });
+    expect(await driver.request('use')).to.equal('ok');
+  });
 });
 
 describe('TestDriver', () => {
