@@ -3,7 +3,6 @@
 `SqliteApp` makes each value atomic and deterministic. This program adds the limits that SQL from clients needs.
 """
 
-import itertools
 import json
 import sqlite3
 from typing import Any
@@ -18,8 +17,6 @@ STEPS_AT_A_TIME = MAX_STEPS // 10
 MAX_CELL_BYTES = 16 * MAX_VALUE_COST
 
 TOO_LARGE = "it finds more than 1 MiB: ask for less"
-
-statement_numbers = itertools.count()
 
 
 def configure(db: sqlite3.Connection) -> None:
@@ -42,8 +39,6 @@ def execute(db: sqlite3.Connection, value: str, request: AppRequest) -> str:
     except (sqlite3.Error, ValueError, OverflowError) as error:
         # If the error depends on this node, as with a full disk, the adapter exits instead of responding.
         raise AppError("it takes too long" if budget.steps >= MAX_STEPS else error) from None
-    finally:
-        db.set_progress_handler(None, 0)
     if value_cost(answer) > MAX_VALUE_COST:
         raise AppError(TOO_LARGE)
     return answer
@@ -62,8 +57,7 @@ class Budget:
 
 def run(db: sqlite3.Connection, sql: str, args: list[Any], budget: Budget) -> Any:
     """Returns a statement's rows by column name, or its number of changes."""
-    # A cached statement would continue the step count of its earlier executions. The comment prevents its reuse.
-    cursor = db.execute(f"/* {next(statement_numbers)} */ {sql}", args)
+    cursor = db.execute(sql, args)
     if cursor.description is None:
         return {"changes": max(0, cursor.rowcount)}
     names = [column[0] for column in cursor.description]

@@ -2,6 +2,7 @@
 the handler catches it.
 """
 
+import itertools
 import sqlite3
 import weakref
 from collections.abc import Callable
@@ -18,6 +19,28 @@ _BUSY_TIMEOUT_S = 2.0
 
 # The authorizer does not see a cached statement again, so the adapter's own must differ from any handler's.
 _OWN_STATEMENT = " -- paxosd"
+
+_SETTING = "would change the connection for later requests; call it in `configure`"
+_FILE = "copies a file that differs between nodes; query your own tables"
+
+# The methods that only `configure` and the adapter may call, and the reason.
+_RESERVED_METHODS = {
+    "backup": _FILE,
+    "blobopen": "would hide errors from the adapter; use substr() and update",
+    "close": "would end the adapter's transaction; leave the connection open",
+    "create_aggregate": _SETTING,
+    "create_collation": _SETTING,
+    "create_function": _SETTING,
+    "create_window_function": _SETTING,
+    "deserialize": _FILE,
+    "load_extension": _SETTING,
+    "serialize": _FILE,
+    "set_authorizer": _SETTING,
+    "setconfig": _SETTING,
+    "setlimit": _SETTING,
+}
+
+_statement_numbers = itertools.count()
 
 _create_cursor = sqlite3.Connection.cursor
 _execute = sqlite3.Cursor.execute
@@ -52,8 +75,14 @@ class Guard:
         db.setconfig(sqlite3.SQLITE_DBCONFIG_ENABLE_FKEY, True)
         if configure is not None:
             configure(db)
+        # Each handler starts with these settings, as it would after a restart.
+        self._factories = (db.row_factory, db.text_factory)
+        self._step_limit = db.step_limit
+        db.set_progress_handler(None, 0)
         self.functions = SqlFunctions(db, self._refuse)
         db.set_authorizer(self._authorize)
+        for name, reason in _RESERVED_METHODS.items():
+            setattr(db, name, partial(_refuse_method, f"{name}() {reason}"))
         self.is_usable = False
 
     def run(self, sql: str, *parameters: object) -> None:
@@ -75,18 +104,24 @@ class Guard:
 
     def lend(self, time_ms: int, code: Callable[..., object], *args: object) -> Outcome:
         """Calls the application's code within a transaction. Raises any local error that SQLite has reported to it."""
+        db = self.db
+        if self._step_limit is not None:
+            db.set_progress_handler(*self._step_limit)
         self.functions.time_ms = time_ms
         self._refusal = None
         self._ending_error = None
         self._is_lent = True
         self.is_usable = True
         try:
-            outcome: Outcome = (code(self.db, *args), None)
+            outcome: Outcome = (code(db, *args), None)
         except Exception as error:
             outcome = (None, error)
         finally:
             self._is_lent = False
             self.is_usable = False
+            db.row_factory, db.text_factory = self._factories
+            if db.step_limit is not None:
+                db.set_progress_handler(None, 0)
         while self._cursors:
             if (cursor := self._cursors.pop()()) is not None:
                 cursor.close()
@@ -101,6 +136,7 @@ class Guard:
         """Calls a method of a cursor for the application."""
         if not self.is_usable:
             self.refuse_use()
+        _reserve_frames()
         try:
             return method(*args)
         except (sqlite3.Error, MemoryError) as error:
@@ -145,21 +181,40 @@ class Guard:
 
     def close(self) -> None:
         self.functions.close()
-        self.db.close()
+        sqlite3.Connection.close(self.db)
+
+
+def _refuse_method(reason: str, /, *_: object, **__: object) -> NoReturn:
+    raise RefusedSql(reason)
+
+
+def _reserve_frames(is_last: bool = False) -> None:
+    """Needs as many frames as `Guard._authorize`, which SQLite calls only for a statement that is not cached. The
+    cache would otherwise decide whether a deep call exceeds the recursion limit.
+    """
+    if not is_last:
+        _reserve_frames(True)
+
+
+def _uncached(sql: str) -> str:
+    """A cached statement would continue the step count of its earlier executions, which differ between nodes."""
+    return f"/* {next(_statement_numbers)} */ " + sql
 
 
 class _Cursor(sqlite3.Cursor):
     connection: _Connection
 
     def execute(self, sql: str, parameters: Any = (), /) -> Self:
-        guard = self.connection.guard
-        guard.observe(sqlite3.Cursor.execute, self, sql, parameters)
-        if self.description is not None:
-            guard.track(self)
-        return self
+        return self._start(sqlite3.Cursor.execute, sql, parameters)
 
     def executemany(self, sql: str, parameters: Any, /) -> Self:
-        self.connection.guard.observe(sqlite3.Cursor.executemany, self, sql, parameters)
+        return self._start(sqlite3.Cursor.executemany, sql, parameters)
+
+    def _start(self, method: Callable[..., object], sql: str, parameters: Any) -> Self:
+        guard = self.connection.guard
+        guard.observe(method, self, sql if self.connection.step_limit is None else _uncached(sql), parameters)
+        if self.description is not None:
+            guard.track(self)
         return self
 
     def executescript(self, script: str, /) -> Self:
@@ -183,6 +238,8 @@ class _Connection(sqlite3.Connection):
     guard: Guard
     # Whether an interrupt comes from the application's progress handler, which like all its code is deterministic.
     is_limited_by_steps = False
+    # The arguments of `set_progress_handler`, if there is one.
+    step_limit: tuple[Callable[[], int | None], int] | None = None
 
     def cursor(self, factory: Any = None) -> Any:
         if factory is not None:
@@ -190,13 +247,14 @@ class _Connection(sqlite3.Connection):
         return super().cursor(_Cursor)
 
     def execute(self, sql: str, parameters: Any = (), /) -> sqlite3.Cursor:
-        """Like `_Cursor.execute`, without its two further calls, because every request comes here."""
+        """Like `_Cursor.execute`, without its further calls, because every request comes here."""
         guard = self.guard
         if not guard.is_usable:
             guard.refuse_use()
+        _reserve_frames()
         cursor = _create_cursor(self, _Cursor)
         try:
-            _execute(cursor, sql, parameters)
+            _execute(cursor, sql if self.step_limit is None else _uncached(sql), parameters)
         except (sqlite3.Error, MemoryError) as error:
             raise guard.note(error) from None
         if cursor.description is not None:
@@ -217,6 +275,7 @@ class _Connection(sqlite3.Connection):
 
     def set_progress_handler(self, progress_handler: Callable[[], int | None] | None, /, n: int) -> None:
         self.is_limited_by_steps = progress_handler is not None
+        self.step_limit = None if progress_handler is None else (progress_handler, n)
         super().set_progress_handler(progress_handler, n)
 
     def interrupt(self) -> None:

@@ -15,6 +15,7 @@ _DETERMINISTIC_CODES = {
     sqlite3.SQLITE_TOOBIG,
     sqlite3.SQLITE_CONSTRAINT,
     sqlite3.SQLITE_MISMATCH,
+    sqlite3.SQLITE_MISUSE,  # as for `executemany` with `returning`
     sqlite3.SQLITE_AUTH,
     sqlite3.SQLITE_RANGE,
 }

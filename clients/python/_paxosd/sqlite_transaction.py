@@ -9,6 +9,7 @@ Each request runs in a savepoint, which is rolled back if it fails. Invariants:
 
 import re
 import sqlite3
+import sys
 from collections.abc import Callable
 
 from .requests import AppRequest, PendingActions
@@ -21,6 +22,9 @@ _MAX_RETAINED_BYTES = 32 * 1024 * 1024
 
 # The approximate memory of a retained write, apart from its text.
 _WRITE_OVERHEAD_BYTES = 512
+
+# The frames of `_undo` and `_repeat_writes`, which a write did not have below it the first time.
+_REPETITION_FRAMES = 2
 
 _DEFERRED_KEY = re.compile(r"(?is)(?>.*?\binitially\b).*\bdeferred\b")
 
@@ -116,7 +120,12 @@ class OpenTransaction:
             self._guard.run("rollback to paxosd")
             self._release()
         else:
-            self._repeat_writes()
+            limit = sys.getrecursionlimit()
+            sys.setrecursionlimit(limit + _REPETITION_FRAMES)
+            try:
+                self._repeat_writes()
+            finally:
+                sys.setrecursionlimit(limit)
         self._inspect_schema()
 
     def _repeat_writes(self) -> None:

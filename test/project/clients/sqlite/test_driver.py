@@ -4,6 +4,7 @@ import sqlite3
 import subprocess
 import sys
 import unittest
+from contextlib import suppress
 
 from paxosd_client import AppError, SqliteApp, TestDriver
 
@@ -92,13 +93,13 @@ class ConnectionTest(unittest.TestCase):
 
     def test_interrupt_is_never_a_response(self):
         def handle(db, value, request):
-            db.create_function("stop", 0, db.interrupt)
             try:
                 db.execute("with recursive n(i) as (select 1 union all select stop() from n) select count(*) from n")
             except sqlite3.Error:
                 return "caught"
 
-        with TestDriver(SqliteApp(migrations=[], handle=handle)) as driver:
+        app = SqliteApp(migrations=[], handle=handle, configure=lambda db: db.create_function("stop", 0, db.interrupt))
+        with TestDriver(app) as driver:
             self.assertRaisesRegex(Exception, "cannot continue: interrupted", driver.request, "")
 
     def test_asynchronous_handler_is_refused(self):
@@ -109,6 +110,83 @@ class ConnectionTest(unittest.TestCase):
 
     def test_clients_need_no_sqlite(self):
         subprocess.run([sys.executable, "-c", "import sys; sys.modules['sqlite3'] = None; import paxosd_client"], check=True)
+
+
+def evaluating(configure=None):
+    """Returns a driver whose values are Python expressions."""
+
+    def handle(db, value, request):
+        return str(eval(value, globals(), {"db": db}))
+
+    migrations = ["create table t (id integer primary key, b); insert into t values (1, x'00')"]
+    return TestDriver(SqliteApp(migrations=migrations, handle=handle, read=handle, configure=configure))
+
+
+def count_to(db, n):
+    sql = "with recursive c(n) as (select 1 union all select n + 1 from c where n < ?) select count(*) from c"
+    return db.execute(sql, (n,)).fetchone()[0]
+
+
+def free_frames(db, sql):
+    """Returns the depth of the deepest call that can execute the statement."""
+    try:
+        return free_frames(db, sql) + 1
+    except (RecursionError, sqlite3.DatabaseError):
+        db.execute(sql)
+        return 0
+
+
+class IndependenceTest(unittest.TestCase):
+    """A request leaves nothing in the connection that a restarted node would lack."""
+
+    def test_connection_cannot_be_closed_or_reconfigured(self):
+        calls = (
+            "close()",
+            "create_function('f', 0, int)",
+            "create_collation('c', max)",
+            "set_authorizer(None)",
+            "setlimit(sqlite3.SQLITE_LIMIT_LENGTH, 1)",
+            "blobopen('t', 'b', 1).write(b'too long')",
+            "serialize()",
+        )
+        for call in calls:
+            with self.subTest(call), evaluating() as driver:
+                self.assertRaises(sqlite3.NotSupportedError, driver.request, f"db.{call}")
+                self.assertEqual(driver.request("count_to(db, 2)"), "2")
+
+    def test_settings_end_with_the_handler(self):
+        with evaluating() as driver:
+            driver.read("setattr(db, 'row_factory', sqlite3.Row), setattr(db, 'text_factory', bytes)")
+            self.assertEqual(driver.request("db.execute('select ?', 'a').fetchone()"), "('a',)")
+            driver.read("db.set_progress_handler(lambda: 1, 1)")
+            self.assertEqual(driver.request("count_to(db, 2)"), "2")
+
+    def test_step_limit_ignores_earlier_executions(self):
+        with evaluating(lambda db: db.set_progress_handler(lambda: 1, 100_000)) as driver:
+            for _ in range(10):
+                self.assertEqual(driver.request("count_to(db, 2000), count_to(db.cursor(), 2000)"), "(2000, 2000)")
+            self.assertRaisesRegex(sqlite3.OperationalError, "progress handler", driver.request, "count_to(db, 100_000)")
+
+    def test_executemany_with_returning_fails_only_its_request(self):
+        insert = "db.executemany('insert into t (b) values (?) returning id', {})"
+        with evaluating() as driver:
+            with suppress(sqlite3.InterfaceError):
+                driver.request(insert.format("['a', 'b']"))
+            self.assertRaises(ZeroDivisionError, driver.request, insert.format("['a']") + ", 1 / 0")
+            self.assertEqual(driver.request("count_to(db, 2)"), "2")
+
+    def test_recursion_limit_ignores_the_statement_cache(self):
+        for user in ("db", "db.cursor()"):
+            with self.subTest(user), evaluating() as driver:
+                value = f"free_frames({user}, 'update t set b = 1')"
+                self.assertEqual(driver.request(value), driver.request(value))
+
+    def test_recursion_limit_is_the_same_for_a_repeated_request(self):
+        with evaluating() as driver:
+            depth = driver.request("db.execute('update t set b = ? returning b', [free_frames(db, '')]).fetchone()")
+            with self.assertRaises(sqlite3.IntegrityError):
+                driver.request("db.execute('insert or rollback into t values (1, 1)')")
+            self.assertEqual(driver.read("db.execute('select b from t').fetchone()"), depth)
 
 
 if __name__ == "__main__":
