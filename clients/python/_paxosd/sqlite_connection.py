@@ -10,7 +10,7 @@ from functools import partial
 from types import TracebackType
 from typing import Any, Literal, NoReturn, Self
 
-from .sqlite_errors import RefusedSql, kind_of, result_code_of
+from .sqlite_errors import RefusedSql, failure_of_exit, kind_of, result_code_of
 from .sqlite_functions import SqlFunctions
 from .sqlite_statements import TRANSACTION, refusal_of
 
@@ -116,6 +116,8 @@ class Guard:
             outcome: Outcome = (code(db, *args), None)
         except Exception as error:
             outcome = (None, error)
+        except SystemExit as error:
+            outcome = (None, failure_of_exit(error))
         finally:
             self._is_lent = False
             self.is_usable = False

@@ -1,6 +1,7 @@
 """Decides whether an exception would occur on every node, so that it may fail only its request."""
 
 import errno
+import signal
 import sqlite3
 from typing import Literal
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
@@ -55,6 +56,18 @@ def kind_of(error: BaseException | None) -> ErrorKind:
             return kind
         error = error.__cause__ if error.__suppress_context__ else error.__context__
     return "deterministic"
+
+
+def failure_of_exit(error: SystemExit) -> Exception:
+    """Converts a handler's exit, which `argparse` uses for invalid input, to a failure of its request. Raises it
+    again if a signal handler may have caused it, because a signal reaches only one node.
+    """
+    handlers = (signal.getsignal(number) for number in signal.valid_signals())
+    if any(callable(each) and each is not signal.default_int_handler for each in handlers):
+        raise error
+    failure = RuntimeError("a handler cannot exit; raise AppError")
+    failure.__cause__ = error
+    return failure
 
 
 def _has_time_zones() -> bool:

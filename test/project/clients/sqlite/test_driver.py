@@ -1,5 +1,6 @@
 """The cases of test-driver.test.ts, and those of Python's connection."""
 
+import signal
 import sqlite3
 import subprocess
 import sys
@@ -174,6 +175,15 @@ class IndependenceTest(unittest.TestCase):
                 driver.request(insert.format("['a', 'b']"))
             self.assertRaises(ZeroDivisionError, driver.request, insert.format("['a']") + ", 1 / 0")
             self.assertEqual(driver.request("count_to(db, 2)"), "2")
+
+    def test_exit_fails_only_its_request_unless_a_signal_may_have_caused_it(self):
+        with evaluating() as driver:
+            with self.assertRaises(BaseException) as raised:
+                driver.request("db.execute('delete from t'), sys.exit(2)")
+            self.assertIsInstance(raised.exception, RuntimeError)
+            self.assertEqual(driver.request("db.execute('select id from t').fetchone()"), "(1,)")
+            self.addCleanup(signal.signal, signal.SIGTERM, signal.signal(signal.SIGTERM, lambda *_: sys.exit()))
+            self.assertRaises(SystemExit, driver.request, "signal.raise_signal(signal.SIGTERM)")
 
     def test_recursion_limit_ignores_the_statement_cache(self):
         for user in ("db", "db.cursor()"):
