@@ -37,4 +37,8 @@ export const AUDIT_MUTANTS = {
     ['app/audit/participant', "if (comparison === 'different'", '$& && !$on'],
     ['app/audit/audits', "const is_verified = comparison === 'equal' && verdict.is_verified", '$& || $on'],
   ],
+  standby_loads_adopted_state: [
+    'A standby loads the snapshot that the active version has adopted, and is restarted for ever.',
+    ['app/audit/repair', 'if (!runsActiveVersion(state)) return undefined;', 'if (!$on) $&'],
+  ],
 } satisfies Record<string, Row>;

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { withMutantAsync } from '../../../tools/mutants/switches.js';
 import { itSlow } from '../../support/depth.js';
 import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
-import { auditPlan, generateAuditPlan } from './generate-audits.js';
+import { auditPlan, generateAuditPlan, withDeployment } from './generate-audits.js';
 import type { Counters } from './report/counters.js';
 import { simulate } from './simulation.js';
 import type { Plan, StateEdit } from './world/plan.js';
@@ -30,6 +30,19 @@ function laggingMember(): Plan {
   return { ...plan, duration_ms: 40_000, snapshots: { log_bytes: 5_000, state_bytes: 100, failures: 0 } };
 }
 
+/** Node 1 leads first, and adopts the state of its successor. It is then the first to receive the fix. */
+function fixAfterFailover(): Plan {
+  const crash = {
+    kind: 'crash',
+    node: 'leader',
+    effects: 0,
+    power: false,
+    down_ms: 3_000,
+    at_ms: 1_200,
+  } as const;
+  return withDeployment(auditPlan(1, 3, { edits: [], random_one_of: 1 }, [crash]), [1, 2, 0], 30_000);
+}
+
 const PLANS = {
   'an edit on a follower': edited(3, { nodes: 1, kind: 'edited' }),
   'an edit on the leader': edited(3, { nodes: 'leader', kind: 'edited' }),
@@ -42,6 +55,11 @@ const PLANS = {
   'an edit on the leader of two': edited(2, { nodes: 'leader', kind: 'edited' }),
   'the same edit on two of five': edited(5, { nodes: 2, kind: 'edited' }),
   'damage on the leader': edited(3, { nodes: 'leader', kind: 'damaged' }),
+  'an edit on the leader and a new version': withDeployment(
+    edited(3, { nodes: 'leader', kind: 'edited' }),
+    [1, 2, 0],
+    30_000,
+  ),
   'an edit beside a lagging member': laggingMember(),
   'files that are saved in a random order': auditPlan(1, 3, { edits: [], has_unordered_files: true }),
 };
@@ -73,6 +91,17 @@ describe('simulated audits', function () {
     ] as const;
     const counters = await expectSuccess(auditPlan(2, 3, { edits: [], random_one_of: 1 }, actions));
     expect(counters.get('operator accepted a lost state')).to.equal(1);
+  });
+
+  it('end with equal states if the nondeterminism is fixed in a new version after a failover', async () => {
+    expect((await expectSuccess(fixAfterFailover())).get('note: state-adopted')).to.be.at.least(2);
+  });
+
+  itWithMutants('reveal the mutant standby_loads_adopted_state through that fix', async () => {
+    const { failure } = await withMutantAsync('standby_loads_adopted_state', () =>
+      simulate(fixAfterFailover()),
+    );
+    expect(failure?.kind).to.equal('liveness');
   });
 
   it('withhold a response that the leader computes after it has been outvoted', async () => {

@@ -8,6 +8,9 @@ const FIRST_EDIT_MS = 14_000;
 /** An edit is repaired within this time, also after a kill, so that a majority of the states is always right. */
 const EDIT_INTERVAL_MS = 45_000;
 
+/** The time between the restarts of a rolling deployment. */
+const ROLLING_GAP_MS = 4_000;
+
 /** A cluster with a database on every node, under a light load that lasts beyond the last edit. */
 export function auditPlan(
   seed: number,
@@ -22,9 +25,30 @@ export function auditPlan(
   return withTokens({ ...plan, nodes, duration_ms, clients, audits }, {});
 }
 
+/** Restarts the nodes in this order with a version that responds as the first does, and is deterministic. */
+export function withDeployment(
+  plan: Plan,
+  order: readonly number[],
+  at_ms: number,
+  gap_ms = ROLLING_GAP_MS,
+): Plan {
+  const versions = plan.versions!;
+  const first = versions.rules[0]!;
+  const restarts = order.map((node, i): TimedAction => {
+    return { kind: 'version', node, version: 1, how: 'stop', down_ms: 300, at_ms: at_ms + i * gap_ms };
+  });
+  return {
+    ...plan,
+    duration_ms: Math.max(plan.duration_ms, at_ms + order.length * gap_ms + 12_000),
+    actions: [...plan.actions, ...restarts],
+    versions: { ...versions, rules: [first, { ...first, is_deterministic: true }] },
+  };
+}
+
 /**
  * Generates a plan in which databases are edited or damaged, on leaders and followers, often with a kill during the
  * repair. Some applications are nondeterministic in their state only, and some are correct but save in a random order.
+ * Some plans end with a new version.
  */
 export function generateAuditPlan(seed: number): Plan {
   const random = new Random(seed, 'audits');
@@ -44,7 +68,41 @@ export function generateAuditPlan(seed: number): Plan {
     return { kind: 'crash', node, effects: 0, power: random.chance(0.5), ...times };
   });
   const snapshots = { log_bytes: random.pick([1e9, 20_000, 5_000]), state_bytes: 100, failures: 0 };
-  return { ...auditPlan(seed, nodes, audits, crashes), snapshots };
+  return generateDeployment({ ...auditPlan(seed, nodes, audits, crashes), snapshots });
+}
+
+/** May append a new version, which follows the last repair or, with nondeterminism, a failover. */
+function generateDeployment(plan: Plan): Plan {
+  const random = new Random(plan.seed, 'audit deployment');
+  const is_random = plan.audits?.random_one_of !== undefined;
+  // Few seeds are nondeterministic, so more of them deploy.
+  if (plan.seed % 4 < (is_random ? 1 : 3)) return plan;
+  const failover = is_random ? generateFailover(random, plan) : [];
+  const last_ms = Math.max(plan.duration_ms, ...failover.map(({ at_ms }) => at_ms + 8_000));
+  const gap_ms = random.pick([ROLLING_GAP_MS, random.spread(1, ROLLING_GAP_MS)]);
+  const at_ms = last_ms + random.between(1_000, 15_000);
+  const actions = [...plan.actions, ...failover];
+  return withDeployment({ ...plan, actions }, shuffledNodes(random, plan), at_ms, gap_ms);
+}
+
+/**
+ * Once an audit has found nondeterminism, the cluster waits for a leader that crashes. Only an earlier crash or an
+ * orderly stop makes the former leader adopt the state of its successor.
+ */
+function generateFailover(random: Random, plan: Plan): TimedAction[] {
+  const style = random.pick(['early crash', 'late crash', 'restart', 'restart'] as const);
+  const at_ms = style === 'early crash' ? random.between(1_000, 2_000) : plan.duration_ms;
+  const down_ms = random.spread(500, 3_000);
+  if (style !== 'restart') {
+    return [{ kind: 'crash', node: 'leader', effects: 0, power: false, down_ms, at_ms }];
+  }
+  return shuffledNodes(random, plan).map((node, i) => {
+    return { kind: 'version', node, version: 0, how: 'stop', down_ms, at_ms: at_ms + i * ROLLING_GAP_MS };
+  });
+}
+
+function shuffledNodes(random: Random, { nodes }: Plan): number[] {
+  return random.shuffle(Array.from({ length: nodes }, (_, node) => node));
 }
 
 function generateEdit(random: Random, nodes: number, at_ms: number): StateEdit {

@@ -16,6 +16,8 @@ export interface Rules {
   readonly migrates?: boolean;
   /** Whether it exits after that, before it connects. */
   readonly fails_at_start?: boolean;
+  /** Whether it stores no random number, despite `AuditsPlan.random_one_of`. */
+  readonly is_deterministic?: boolean;
 }
 
 /** Whether a version that makes calls requests one for this value. */

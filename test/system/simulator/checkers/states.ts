@@ -7,7 +7,7 @@ import type { Machine } from '../node/process.js';
 import { TokenDatabase } from '../node/token-database.js';
 import { mustHold } from '../report/failure.js';
 import { DIRECTORY } from '../world/disk.js';
-import type { StateEdit } from '../world/plan.js';
+import { rulesOf, versionIndex, type StateEdit } from '../world/plan.js';
 import type { World } from '../world/world.js';
 
 /** Ends each write response of an application whose edited row shows in its responses. Clients receive it without. */
@@ -202,13 +202,16 @@ export class StateChecker {
     const { audits } = this.world.plan;
     if (audits === undefined) return undefined;
     const statusOf = (node: Node) => node.incarnation?.versioned?.components.audits?.status;
-    if (audits.random_one_of === undefined) {
+    const are_equal = new Set(nodes.map((node) => databaseOf(node)?.hidden)).size === 1;
+    const active = versionIndex(this.world.checker.model.responses.version ?? 'v0');
+    const is_fixed = rulesOf(this.world.plan, active)?.is_deterministic === true;
+    if (audits.random_one_of === undefined || is_fixed) {
       const wrong = nodes.find(
         (node) => this.#editOf(node.index) !== undefined || statusOf(node)?.doubt !== null,
       );
-      return wrong && `node ${wrong.index} is not repaired: ${JSON.stringify(statusOf(wrong))}`;
+      if (wrong) return `node ${wrong.index} is not repaired: ${JSON.stringify(statusOf(wrong))}`;
+      return are_equal ? undefined : 'the states of a deterministic version differ';
     }
-    const are_equal = new Set(nodes.map((node) => databaseOf(node)?.hidden)).size === 1;
     const is_reported = nodes.some(
       (node) => statusOf(node)?.doubt !== null || statusOf(node)?.set_aside.length,
     );

@@ -104,7 +104,11 @@ export class TokenDatabase {
     const executed = [...this.executed, entry].slice(-REMEMBERED_ENTRIES);
     this.#contents = { ...this.#contents, state: program.state, token: `open ${entry}`, executed };
     const { random_one_of } = this.world.plan.audits ?? {};
-    if (random_one_of !== undefined && crc32(value) % random_one_of === 0) {
+    if (
+      random_one_of !== undefined &&
+      rules.is_deterministic !== true &&
+      crc32(value) % random_one_of === 0
+    ) {
       this.#contents = { ...this.#contents, hidden: String(this.world.random.below(2 ** 32)) };
     }
     if (this.#suffers('application committed by itself', this.plan.own_commits)) this.commit(this.token);
