@@ -104,7 +104,7 @@ interface MetadataFields {
   readonly conceded_at?: Entry | undefined;
   /** The newest snapshot may be that of a stopping leader, so an audit of this node's state says nothing about it. */
   readonly has_borrowed?: boolean | undefined;
-  /** Set from when a node leads until its state is verified as a follower's: the latest `basis` under which it led. */
+  /** Set from when a node leads until its state is verified as a follower's: a `basis` under which it led. */
   readonly led_at?: Entry | undefined;
 }
 

@@ -102,10 +102,13 @@ export class Repair {
     return this.parts.note.conceded_at === basisOf(this.parts.state);
   }
 
-  /** Whether clients may have seen this node's state. A later basis has replaced the state with which it led. */
+  /**
+   * Whether clients may have seen this node's state. A later activation has replaced the state with which it led. A
+   * later skip has not, because the application resumes from its database.
+   */
   get #has_led(): boolean {
     const { note, state } = this.parts;
-    return note.led_at !== undefined && note.led_at >= basisOf(state);
+    return note.led_at !== undefined && note.led_at >= (state.learner.active_version?.at ?? 0);
   }
 
   get #is_as_adopted(): boolean {

@@ -52,10 +52,11 @@ describe('Repair', () => {
 
   describe('labels a set-aside state', () => {
     /** Leads under the version of entry 10, and then differs as a follower under that of entry `at`. */
-    async function kindAfterLeading(at: number): Promise<string> {
+    async function kindAfterLeading(at: number, later_skips: readonly object[] = []): Promise<string> {
       const proposer: { term: object | undefined } = { term: { gap: 0, inherited: [] } };
       const active_version = { version: 'v1', at: 10 };
       const membership = { members: [], voters: [0] };
+      const skips: object[] = [];
       const note = {
         verified_to: entry(0),
         keep: (change: object) => Promise.resolve(void Object.assign(note, change)),
@@ -63,7 +64,7 @@ describe('Repair', () => {
       const added = Promise.withResolvers<{ kind: string }>();
       const repair = new Repair(
         {
-          state: { proposer, learner: { skips: [], active_version, membership }, clients: { answers: {} } },
+          state: { proposer, learner: { skips, active_version, membership }, clients: { answers: {} } },
           application: { is_everywhere: true, answers: {}, reassess: () => 0, rebuild: () => 0 },
           snapshots: {
             drafts: { discard: () => undefined },
@@ -79,6 +80,7 @@ describe('Repair', () => {
       repair.poll();
       proposer.term = undefined;
       active_version.at = at;
+      skips.push(...later_skips);
       repair.onDifference(DAMAGED_SAMPLE as Sample, undefined);
       repair.poll();
       return (await added.promise).kind;
@@ -86,6 +88,10 @@ describe('Repair', () => {
 
     it('as seen by clients if the node has led since it was verified', async () => {
       expect(await kindAfterLeading(10)).to.equal('leader');
+    });
+
+    it('as seen by clients after a skip, which leaves the database in place', async () => {
+      expect(await kindAfterLeading(10, [{ entry: 15, at: 16 }])).to.equal('leader');
     });
 
     it('as unseen if a cutover has since replaced the state with which the node led', async () => {
