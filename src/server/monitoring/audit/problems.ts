@@ -27,7 +27,9 @@ const NONDETERMINISM =
   'that it inserts at its start. Otherwise its digest may include the token, or its load may not replace the ' +
   'whole state. "paxosd conform app --value REQUEST -- COMMAND" finds those.';
 
-const NO_FAILOVER = `${NONDETERMINISM} Until you deploy a fix as a new version, there is no automatic failover.`;
+const NO_FAILOVER =
+  `${NONDETERMINISM} Deploy the fix as a new version. A node whose state differs cannot replace a failed leader, ` +
+  'so automatic failover needs another follower whose state is equal.';
 
 const ADVICE: Readonly<Record<StateDoubt['stage'], string>> = {
   rebuilding: 'The node repairs itself from a snapshot and the log, so no action is needed.',

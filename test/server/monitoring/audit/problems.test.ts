@@ -48,6 +48,11 @@ describe('monitoring: the problems of audits', () => {
     expect(problem?.advice).to.match(/digest.*token.*load.*--value/);
   });
 
+  it('does not rule out a failover to a follower that is not in doubt', () => {
+    const [problem] = problemsIn(audited(), inDoubt('unexplained'), audited());
+    expect(problem?.advice).to.include('another follower').and.not.include('no automatic failover');
+  });
+
   it('shows one problem for nodes that differ alike, and for their files', () => {
     const set_aside = [file('unexplained')];
     const problems = problemsIn({}, inDoubt('adopted', '', set_aside), inDoubt('unexplained', '', set_aside));
