@@ -9,11 +9,13 @@
  * - `sequence` takes its ids from a counter that survives a crash, as in PostgreSQL.
  * - `lossy-load` loses a column in `load`.
  * - `merging-load` keeps the rows that the snapshot lacks.
+ * - `committed-reads` serves reads through a second connection, which misses the open transaction.
  * - `constant-digest` supplies a digest that ignores the state.
  *
  * Other traits:
  * - `json` saves JSON, whose bytes differ in every snapshot, and `digest` adds a digest of it.
  * - `alarms` stores the time of each request and of its alarm, and with `alarm-clock` the system time of the latter.
+ * - `reads` responds to every read as to `count`.
  * - `own-commits` commits after every value.
  * - `migrated` has one more table.
  * - `private` has its database in the directory that the node provides.
@@ -28,6 +30,7 @@ import { DatabaseSync } from 'node:sqlite';
 interface Request {
   readonly entry?: number;
   readonly request?: { readonly noset?: boolean };
+  readonly read?: boolean;
   readonly value?: string;
   readonly time_ms?: number;
   readonly later?: boolean;
@@ -114,7 +117,15 @@ function load(file: string): void {
   setSequence(counter);
 }
 
+function count(): string {
+  using other = has('committed-reads')
+    ? new DatabaseSync(database.location()!, { readOnly: true })
+    : undefined;
+  return String(stateOf(other ?? database).rows.length);
+}
+
 function respond(message: Request): object {
+  if (message.read === true) return { read: true, request: message.request, value: count() };
   if (message.save !== undefined) return { save: message.save, ...save(message.save) };
   if (message.load !== undefined) {
     load(message.load);
@@ -144,4 +155,4 @@ createInterface(socket).on('line', (line) => {
   if (message.request?.noset !== true) send(response);
 });
 const resume = database.prepare('select token from paxosd').get()?.['token'] ?? 'new';
-send({ type: 13, saves: true, later: has('alarms'), resume });
+send({ type: 13, saves: true, reads: has('reads'), later: has('alarms'), resume });

@@ -70,6 +70,17 @@ describe('paxosd conform app, comparing states', () => {
     expect(finding).to.match(/^broken: .*`load` must replace/);
   });
 
+  it('fails a read handler that misses uncommitted writes, and names that cause', async () => {
+    expect(await findings('reads', ['reads'])).to.eql(['kept']);
+    const [finding] = await findings('reads committed-reads private', ['reads']);
+    expect(finding).to.match(/^broken: .*open transaction/);
+  });
+
+  it('does not take reads that never change as evidence that they see uncommitted writes', async () => {
+    const [finding] = await findings('reads committed-reads', ['reads'], ['count', 'close ann']);
+    expect(finding).to.match(/^untold: .*--value/);
+  });
+
   it('compares the responses for different commit points, even if it cannot compare the states', async () => {
     const [finding] = await findings('json cursor', ['commit-points'], [...VALUES, 'count']);
     expect(finding).to.match(/^broken: .*"count".* with a commit after every value/);

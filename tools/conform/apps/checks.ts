@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import { pause } from '../harness/inbox.js';
 import { Violation, Inconclusive, Undeclared, type Check } from '../common/check.js';
 import type { AppRun } from './app-run.js';
@@ -10,6 +11,10 @@ type AppCheck = Check<AppHarness>;
 
 /** Maximum number of entries that a node sends ahead of their responses (spec.md, "Application protocol"). */
 const MAX_AHEAD = 256;
+
+const UNCOMMITTED_READS =
+  'after a commit, so its reads miss acknowledged writes that are not committed yet. Serve reads from the open ' +
+  "transaction of the writes, and not from another connection or a read transaction such as bbolt's `View`";
 
 /** Returns `count` consecutive entry numbers. */
 function entriesFrom(first: number, count: number): number[] {
@@ -50,6 +55,27 @@ async function readEach(app: AppRun, values: readonly string[], entry: number): 
   const responses: string[] = [];
   for (const value of values) responses.push(...(await app.deliver([value], [entry], { read: true })));
   return responses;
+}
+
+/** A node responds to a write before it requests a commit, so a commit must not change the result of a read. */
+async function expectUncommittedReads(harness: AppHarness): Promise<void> {
+  const { values } = harness;
+  const app = await harness.start();
+  const initial = await readEach(app, values, 0);
+  let has_changed = false;
+  for (const [entry, value] of values.entries()) {
+    await app.deliver([value], [entry]);
+    const before = await readEach(app, values, entry + 1);
+    await app.commit(randomUUID(), entry + 1);
+    const after = await readEach(app, values, entry + 1);
+    compare(values, before, after, UNCOMMITTED_READS);
+    has_changed ||= after.some((response, i) => response !== initial[i]);
+  }
+  if (has_changed) return;
+  throw new Inconclusive(
+    'no write changed the result of a read, so the reads may miss uncommitted writes. ' +
+      'Pass a write and a read that shows it with --value',
+  );
 }
 
 /** Startup and basic responses. */
@@ -244,7 +270,7 @@ const ABILITIES: readonly AppCheck[] = [
     name: 'reads',
     level: 'must',
     clause: 'Application protocol',
-    rule: 'An application that declares `reads` serves a LogResponse with `read` from its state without changing it.',
+    rule: 'An application that declares `reads` serves a LogResponse with `read` from its state, including uncommitted changes, without changing it.',
     needs: 'deterministic',
     run: async (harness) => {
       const { values } = harness;
@@ -264,6 +290,7 @@ const ABILITIES: readonly AppCheck[] = [
         found.push(...(await app.deliver(values.slice(entry, entry + 1), [entry])));
       }
       compare(values, expected, found, 'after serving reads');
+      if (app.commits) await expectUncommittedReads(harness);
     },
   },
   {
