@@ -2,7 +2,7 @@
  * Detects a change of the application's private directory while the node is stopped. An edited database still has a
  * valid token, so the application would resume from it, and serve clients until the next audit.
  *
- * A stopping node records a stamp of the files. If the next start finds another, it moves the directory aside. The
+ * A stopping node records a stamp of the files. If the next start finds another, it moves them aside. The
  * application then starts without files, as on a new node, and loads a snapshot. A crash leaves no stamp, so only
  * an audit finds an edit after it.
  */
@@ -12,9 +12,13 @@ import { join } from 'node:path';
 import { describeError, hasCode } from '../../../common/errors.js';
 import type { Log } from '../../../common/logging.js';
 import type { ApplicationMetadata } from '../../../journal/application-metadata.js';
+import { disk } from '../../../journal/storage.js';
 import type { AppDirectory } from './app-directory.js';
 
-type Note = Pick<ApplicationMetadata, 'files_stamp' | 'keep'>;
+type Note = Pick<ApplicationMetadata, 'files_stamp' | 'keep' | 'markFiles'>;
+
+/** Replaces the stamp during a move, so that the next start completes the move and deletes nothing. */
+const MOVING = 'moving';
 
 const CHANGED = "another program has opened or changed the application's files while the node was stopped";
 
@@ -28,7 +32,7 @@ export async function setChangedFilesAside({ path }: AppDirectory, note: Note, l
   if (note.files_stamp === undefined) return;
   const stamp = await stampOf(path);
   if (stamp !== undefined && stamp !== note.files_stamp) {
-    const changed = await moveAside(path).catch((error: unknown) => {
+    const changed = await moveAside(path, note).catch((error: unknown) => {
       const text = `${CHANGED}, and the node cannot move them: ${describeError(error)}. Move them out of ${path}`;
       throw new Error(text, { cause: error });
     });
@@ -38,23 +42,34 @@ export async function setChangedFilesAside({ path }: AppDirectory, note: Note, l
   await note.keep({ files_stamp: undefined });
 }
 
-/** Resolves to the new path. The directory may be a link to another disk, where the files must stay. */
-async function moveAside(path: string): Promise<string> {
+/**
+ * Resolves to the new path. The directory itself stays, because the operator may have given it to the application's
+ * user. It may also be a link to another disk, where the files must stay.
+ */
+async function moveAside(path: string, note: Note): Promise<string> {
   const real = await realpath(path);
   const changed = `${real}.changed`;
-  await rm(changed, { recursive: true, force: true });
-  await rename(real, changed);
-  await mkdir(real, { mode: 0o700 });
+  if (note.files_stamp !== MOVING) await rm(changed, { recursive: true, force: true });
+  // The token may be in a database elsewhere, which must not resume without these files.
+  await note.markFiles('foreign', undefined);
+  await note.keep({ files_stamp: MOVING });
+  await mkdir(changed, { recursive: true, mode: 0o700 });
+  const entries = await readdir(real, { withFileTypes: true });
+  // Files come last, because only they show the next start that the move is incomplete.
+  entries.sort((a, b) => Number(a.isFile()) - Number(b.isFile()));
+  for (const { name } of entries) await rename(join(real, name), join(changed, name));
+  await disk.syncDirectory(real);
   return changed;
 }
 
 /**
- * Covers the names, sizes and modification times of the files; undefined if there are none. Subdirectories are
- * omitted, because walking them could delay a stop without bound.
+ * Covers the names, sizes and modification times of the files; undefined if there are none, or if only the
+ * application's user may list them. Subdirectories are omitted, because walking them could delay a stop without
+ * bound.
  */
 async function stampOf(path: string): Promise<string | undefined> {
   const entries = await readdir(path, { withFileTypes: true }).catch((error: unknown) => {
-    if (hasCode(error, 'ENOENT')) return [];
+    if (hasCode(error, 'ENOENT') || hasCode(error, 'EACCES')) return [];
     throw error;
   });
   const names = entries.filter((entry) => entry.isFile()).map(({ name }) => name);
