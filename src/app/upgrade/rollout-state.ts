@@ -193,8 +193,13 @@ function withoutActiveVersion(inputs: RolloutInputs): RolloutState {
   if (entry === undefined && matching.length + countWitnesses(voters) >= quorumSize(voters.length)) {
     return cutoverState(inputs);
   }
-  const old = voters.find(({ is_here, version }) => is_here && version === active_version);
+  const active = voters.filter(({ is_here, version }) => is_here && version === active_version);
+  const [old] = active;
   if (old !== undefined) {
+    // A follower that has diverged prints no remedy, and does not recover without a leader's state.
+    const is_lost =
+      active.every(({ is_diverged }) => is_diverged === true) && inputs.stalled_ms >= REPORT_TIMEOUT_MS;
+    if (is_lost && entry !== undefined) return withoutServedState(inputs, old.index, entry);
     return blockedUnlessReported(
       inputs,
       `member ${idOfAgent(old.index)} runs the active version ${active_version}, but cannot lead yet. ` +
@@ -210,6 +215,15 @@ function withoutActiveVersion(inputs: RolloutInputs): RolloutState {
     );
   }
   return awaitingOperator(inputs, cause, entry);
+}
+
+function withoutServedState(inputs: RolloutInputs, member: AgentIndex, entry: Entry): RolloutState {
+  const { active_version, command } = inputs;
+  return blocked(
+    `member ${idOfAgent(member)} runs the active version ${active_version}, but has diverged too. ` +
+      `Wait while it rebuilds its state, and start the node that led last with version ${active_version}. ` +
+      `As a last resort, accept that results that clients have received can change: ${command(`rewrite ${entry}`)}`,
+  );
 }
 
 function awaitingOperator(inputs: RolloutInputs, cause: string, entry: Entry): RolloutState {

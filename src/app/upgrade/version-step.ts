@@ -25,6 +25,8 @@ export interface VoterVersion {
   readonly is_here: boolean;
   /** Whether it is ineligible for leadership for a reason other than its version. */
   readonly is_ineligible: boolean;
+  /** Whether that is because its application has diverged. */
+  readonly is_diverged?: boolean;
   /** A witness runs no version. */
   readonly is_witness?: boolean;
   /** Undefined if its version is unknown or it runs no application. */

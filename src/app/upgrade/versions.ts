@@ -706,6 +706,7 @@ export class Versions {
       index,
       is_here: is_present,
       is_ineligible: ineligible !== undefined,
+      is_diverged: ineligible?.code === 'app-diverged',
       is_eligible: is_stopping && this.#options.handover.isEligible(index),
       is_stopping: ineligible?.code === 'stopping',
       is_informed: this.#hasHeardSince(peer, this.#stop_count),

@@ -104,6 +104,12 @@ describe('simulated audits', function () {
     expect(failure?.kind).to.equal('liveness');
   });
 
+  it('print a remedy if a new version is deployed after the state that clients saw was lost', async () => {
+    const counters = await expectSuccess(generateAuditPlan(283));
+    expect(counters.get('operator restored the previous version')).to.equal(1);
+    expect(counters.get('operator accepted a lost state')).to.equal(1);
+  });
+
   it('withhold a response that the leader computes after it has been outvoted', async () => {
     const counters = await expectSuccess(generateAuditPlan(444));
     expect(counters.get('fault: state edited on the leader')).to.equal(1);

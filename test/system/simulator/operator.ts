@@ -172,8 +172,10 @@ export class Operator {
   /** No other node returns after the healing, so only the last remedy of this message remains. */
   #acceptLostState({ incarnation }: Node): void {
     const { plan, schedule, counters, states } = this.world;
-    const { components } = incarnation?.versioned ?? {};
-    const command = components?.audits?.condition?.suggestion?.command;
+    const { components, versions } = incarnation?.versioned ?? {};
+    const command =
+      components?.audits?.condition?.suggestion?.command ??
+      /has diverged too.* paxosd (rewrite \d+)/.exec(versions?.condition?.text ?? '')?.[1];
     if (components === undefined || command === undefined) return;
     const is_exempt =
       plan.audits === undefined || plan.audits.random_one_of !== undefined || states.has_lost_served_edit;
