@@ -115,6 +115,11 @@ describe('simulated audits', function () {
     expect(counters.get('fault: state edited on the leader')).to.equal(1);
   });
 
+  it('repair a challenged leader that is killed before its finding is durable', async () => {
+    const counters = await expectSuccess(generateAuditPlan(123));
+    expect(counters.get('fault: state revealed on the leader')).to.be.at.least(1);
+  });
+
   itSlow(`keep their properties over ${SEEDS} seeds`, async () => {
     for (let seed = 1; seed <= SEEDS; seed++) await expectSuccess(generateAuditPlan(seed));
   });

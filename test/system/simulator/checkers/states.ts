@@ -139,7 +139,7 @@ export class StateChecker {
     const is_repeated = is_write && this.#answered.has(written);
     if (is_write) this.#answered.add(written);
     mustHold(
-      is_repeated || !this.#condemned.has(node),
+      is_repeated || !this.#isRepairing(node),
       '23 containment',
       () => `node ${node} serves a state that it has found wrong`,
     );
@@ -167,7 +167,7 @@ export class StateChecker {
     mustHold(is_own, '23 containment', () => `node ${node} loads "${hidden}" from another node`);
   }
 
-  /** A crash before the finding is durable leads to an ordinary recovery, which may replace any database. */
+  /** A crash before the finding is durable leads to an ordinary recovery, which may resume or replace any database. */
   #isRepairing(node: number): boolean {
     if (!this.#condemned.has(node)) return false;
     const { disk, incarnation } = this.nodes[node]!;
