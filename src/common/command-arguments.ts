@@ -8,7 +8,9 @@ const replacements = new Map<string, string>();
 
 /** Registers a command that this process may run, given its words. */
 export function registerCommand(command: string, words: readonly string[]): void {
-  if (words.length > 1) replacements.set(escaped(command), escaped(`${words[0]} …`));
+  // The first word may be a mistaken assignment, as in `PASSWORD=… program`.
+  const program = words[0]?.replace(/^(\w+=).*/s, '$1');
+  if (words.length > 1) replacements.set(escaped(command), escaped(`${program} …`));
 }
 
 /** Reduces each registered command in a JSON text to its program. */

@@ -43,7 +43,8 @@ export type CheckedCommand =
 
 /**
  * Splits a command as a shell would and locates its program, without running it (spec.md, "Applications"). It
- * runs when the node starts, to fail early, and before each start of the application.
+ * runs when the node starts, to fail early, and before each start of the application. Its messages reach the
+ * log, so they quote no argument, which may be a password.
  */
 export async function checkCommand(options: CommandOptions): Promise<CheckedCommand> {
   const { command, flag = '--app' } = options;
@@ -60,20 +61,24 @@ export async function checkCommand(options: CommandOptions): Promise<CheckedComm
     );
   }
   const found = await findProgram(program, options);
+  const variable = /^\w+=/.exec(program)?.[0];
+  if (variable !== undefined && typeof found === 'string') {
+    return refusal(`the command is not run by a shell, so ${variable} sets no variable; put "env" before it`);
+  }
   const sign = shellSign(command);
   if (sign !== undefined) {
     // A shell would not find a bundled program by its name.
     const is_ours = typeof found !== 'string' && found.length > 1;
-    const line = is_ours ? command.replace(program, () => joinWords(found)) : command;
+    const line = `${joinWords(is_ours ? found : [program])} …`;
     const text = `the command is not run by a shell, so ${printable(sign)} has no effect; use:`;
-    return refusal(`${text} ${typed}${printable(withShell(line.trim()), Infinity)}`);
+    return refusal(`${text} ${typed}${printable(withShell(line), Infinity)}`);
   }
   if (typeof found === 'string') return { ok: false, text: `${about}: ${found}`, is_missing: true };
   const [file = '', ...ownArgs] = found;
   const changed = changedByShell(command);
   const note =
     `${about}: the command is not run by a shell: ` +
-    `the ${flag === '--app' ? 'application' : 'program'} receives ${printable(changed ?? '')} literally`;
+    `the ${flag === '--app' ? 'application' : 'program'} receives argument ${changed} literally`;
   return { ok: true, file, args: [...ownArgs, ...args], ...(changed !== undefined && { note }) };
 }
 
@@ -150,7 +155,7 @@ export function splitCommand(command: string): readonly string[] | string {
   try {
     return splitWords(command);
   } catch {
-    return `unterminated quote or escape in: ${printable(command)}`;
+    return 'unterminated quote or escape in the command';
   }
 }
 

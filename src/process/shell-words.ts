@@ -27,17 +27,20 @@ export function joinWords(words: readonly string[]): string {
 
 /** Returns the first unquoted shell operator, if any. */
 export function shellSign(command: string): string | undefined {
-  return bareWords(command).find((word) => SHELL_SIGN.test(word));
+  return bareWords(command)
+    .map((word) => SHELL_SIGN.exec(word)?.[0])
+    .find((sign) => sign !== undefined);
 }
 
-/** Returns the first unquoted word that a shell would expand or split, if any. */
-export function changedByShell(command: string): string | undefined {
-  return bareWords(command).find((word) => CHANGED.test(word));
+/** Returns the position, from 1, of the first unquoted argument that a shell would expand or split, if any. */
+export function changedByShell(command: string): number | undefined {
+  const position = bareWords(command).findIndex((word, i) => i > 0 && CHANGED.test(word));
+  return position < 0 ? undefined : position;
 }
 
 /** Splits a command into words, replacing each quoted part with `_`. */
 function bareWords(command: string): string[] {
-  return command.replace(QUOTED, '_').split(/\s+/);
+  return command.replace(QUOTED, '_').trim().split(/\s+/);
 }
 
 /** Wraps `command` in `sh -c`, and quotes the result for use as a flag's value in a shell. */

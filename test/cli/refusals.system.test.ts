@@ -237,7 +237,7 @@ describe('paxosd start refuses', function () {
       await start(...kept, 'cat a | cat'),
       2,
       '--run: the command is not run by a shell',
-      `--run "sh -c 'cat a | cat'"`,
+      `--run "sh -c 'cat …'"`,
     );
   });
 

@@ -11,7 +11,7 @@ import {
   listenerFlags,
   type CommandOptions,
 } from '../../src/process/app-command.js';
-import { splitWords } from '../../src/process/shell-words.js';
+import { textWithoutArguments } from '../../src/common/command-arguments.js';
 import { useTempDirectory } from '../support/temp-directory.js';
 
 const run = promisify(execFile);
@@ -59,24 +59,37 @@ describe('the --app command (spec.md, "Applications")', () => {
         ok: true,
         file: join(directory(), 'program'),
         args: ['-x', word],
-        note: `--app: the command is not run by a shell: the application receives ${word} literally`,
+        note: '--app: the command is not run by a shell: the application receives argument 2 literally',
       });
     }
   });
 
-  it('rejects shell operators and suggests an equivalent command', async () => {
+  it('quotes no argument in a warning or a refusal, because it may be a password', async () => {
+    for (const command of [
+      'program --password secret$1',
+      'program --password secret;',
+      'program --password secret > out.txt',
+      "program --password secret'1",
+      'PASSWORD=secret program',
+      'PASSWORD=secret/1 program',
+    ]) {
+      const checked = await checkCommand(options(command));
+      expect(checked.ok ? checked.note : checked.text, command)
+        .to.be.a('string')
+        .and.not.include('secret');
+      if (!command.includes("'")) expect(textWithoutArguments(command)).to.not.include('secret');
+    }
+  });
+
+  it('rejects shell operators and suggests a shell', async () => {
     const advice = 'has no effect; use: --app';
     expect(await errorOf('program > out.txt')).to.equal(
-      `--app: the command is not run by a shell, so > ${advice} "sh -c 'program > out.txt'"`,
+      `--app: the command is not run by a shell, so > ${advice} "sh -c 'program …'"`,
     );
     expect(await errorOf('kvapp 2>&1 | cat')).to.include(
-      `so 2>&1 ${advice} "sh -c '/usr/bin/node /somewhere/kvapp.js 2>&1 | cat'"`,
+      `so 2> ${advice} "sh -c '/usr/bin/node /somewhere/kvapp.js …'"`,
     );
-    expect(await errorOf('cd data; program')).to.include(`so data; ${advice} "sh -c 'cd data; program'"`);
-    const awkward = `program "a b" && echo 'it' $X`;
-    const [, line = ''] = (await errorOf(awkward)).split(' --app ');
-    const { stdout } = await run('sh', ['-c', `printf %s ${line}`]);
-    expect(splitWords(stdout)).to.deep.equal(['sh', '-c', awkward]);
+    expect(await errorOf('cd data; program')).to.include(`so ; ${advice} "sh -c 'cd …'"`);
     for (const command of [
       "program '>' a",
       'program \\> a',
@@ -141,7 +154,7 @@ describe('the --app command (spec.md, "Applications")', () => {
     expect(await errorOf('')).to.equal('--app: the command is empty; give a program, such as --app kvapp');
     expect(await errorOf('  ')).to.include('is empty');
     expect(await errorOf('""')).to.include('is empty');
-    expect(await errorOf('program "open')).to.equal('--app: unterminated quote or escape in: program "open');
+    expect(await errorOf('program "open')).to.equal('--app: unterminated quote or escape in the command');
     expect(await errorOf('program \\')).to.include('unterminated');
     expect(await errorOf('program \0')).to.equal('--app: the command contains a NUL character');
     expect(await errorOf('missing one')).to.equal(

@@ -43,7 +43,7 @@ describe('parsing of --call', () => {
       'a b=/bin/true': '--call: "a b" is not a valid name',
       'pay=': '--call pay: the command is empty; give a program, such as --call pay="python3',
       'pay=no-such-program': '--call pay: no such program "no-such-program" on PATH',
-      'pay=echo a > b': `has no effect; use: --call pay="sh -c 'echo a > b'"`,
+      'pay=echo a > b': `has no effect; use: --call pay="sh -c 'echo …'"`,
       "pay=echo 'a": '--call pay: unterminated quote or escape',
       'pay=ftp://pay.example/':
         '--call pay: "ftp://pay.example/" is not an HTTP or HTTPS URL, such as https://',
