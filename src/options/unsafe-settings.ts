@@ -16,7 +16,17 @@ export function refuseUnsafe(...reasons: readonly (string | undefined)[]): void 
 
 /** Returns a reason for each unsafe option. Uses no files or ports. */
 export function unsafeOptions(options: AgentOptions): (string | undefined)[] {
-  return [whyExposed(options, options.listen, options.http)];
+  return [whyExposed(options, options.listen, options.http), whyUnencrypted(options)];
+}
+
+/** A key is never generated here, because it would be lost together with the machines. */
+function whyUnencrypted({ backup }: AgentOptions): string | undefined {
+  if (backup === undefined || backup.key_file || backup.unencrypted === true) return undefined;
+  if (!/^s3:/i.test(backup.url)) return undefined;
+  return (
+    '--backup-to: access to the bucket would suffice to read all data. Add --backup-key FILE, with a key from ' +
+    '"openssl rand -hex 32". An existing unencrypted backup then needs a new prefix; to continue it, add --backup-unencrypted'
+  );
 }
 
 /** Returns why a node must not listen on these addresses. Without a key, it serves every client that connects. */

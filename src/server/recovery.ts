@@ -38,7 +38,9 @@ import { Flushes } from '../journal/flushes.js';
 import { advertisedAddress, resolveListenAddress } from '../cluster/endpoint/listening.js';
 import { CLIENT_IDS_PER_ROUND } from '../core/types/message.js';
 import { publicClusterName } from '../cluster/members/member-lists.js';
+import { refuseUnsafe } from '../options/unsafe-settings.js';
 import { checkOptions } from './check-options.js';
+import { exposedSecrets } from './secret-files.js';
 import { consumerOf } from '../options/consumer.js';
 import { appPlace, OptionError, timesFrom, type AgentOptions } from '../options/options.js';
 import { randomHex } from '../common/platform.js';
@@ -110,6 +112,7 @@ export async function recover(deps: RecoveryOptions): Promise<Recovered> {
   const { options, log, cleanup, onIdentified } = deps;
   const { data_dir } = options;
   checkOptions(options);
+  refuseUnsafe(...(await exposedSecrets(options)));
   const clock = new Clock();
   const started_ms = performance.now();
   const lock = await lockDirectory(data_dir);

@@ -1,9 +1,10 @@
 import { once } from 'node:events';
+import { chmod, writeFile } from 'node:fs/promises';
 import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect } from 'chai';
-import { createAgent, initialise, type Agent } from '../../src/index.js';
+import { createAgent, initialise, type Agent, type AgentOptions } from '../../src/index.js';
 import { readIdentity } from '../../src/journal/identity.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { useTempDirectory } from '../support/temp-directory.js';
@@ -33,6 +34,30 @@ describe('server, the agent as a library', () => {
     expect(again)
       .to.be.an('error')
       .with.property('message', 'an agent can be started only once; create a new one');
+  });
+
+  /** Resolves to the message with which a node with these options refuses to start, or to "started". */
+  function startWith(options: Partial<AgentOptions>): Promise<string> {
+    agent = createAgent({ data_dir: join(directory(), 'node'), ...options });
+    return agent.start().then(
+      () => 'started',
+      (error: unknown) => String(error),
+    );
+  }
+
+  it('refuses a backup in S3 without a key, unless it is declared unencrypted', async () => {
+    const [port] = await freePorts(1);
+    const backup = { url: `s3://bucket/shop?endpoint=http://127.0.0.1:${port}`, retain_ms: Infinity };
+    expect(await startWith({ backup })).to.include('Add --backup-key');
+    expect(await startWith({ backup: { ...backup, unencrypted: true } })).to.equal('started');
+  });
+
+  it('refuses a backup key that every local user can read', async () => {
+    const key_file = join(directory(), 'backup.key');
+    await writeFile(key_file, 'a'.repeat(64));
+    await chmod(key_file, 0o644);
+    const backup = { url: join(directory(), 'store'), retain_ms: Infinity, key_file };
+    expect(await startWith({ backup })).to.include(`chmod o= ${key_file}`);
   });
 
   it('sends responses and errors on a connection in request order', async () => {

@@ -104,16 +104,6 @@ export function backupDirectories({ backupTo }: BackupFlags): string[] {
   return url.startsWith(sep) ? [url] : [];
 }
 
-/** A key is never generated here, because it would be lost together with the machines. */
-export function whyUnencrypted({ backupTo, backupKey, backupUnencrypted }: BackupFlags): string | undefined {
-  if (backupTo === undefined || backupKey || backupUnencrypted) return undefined;
-  if (!storeUrl(backupTo, '--backup-to').startsWith('s3:')) return undefined;
-  return (
-    '--backup-to: access to the bucket would suffice to read all data. Add --backup-key FILE, with a key from ' +
-    '"openssl rand -hex 32". An existing unencrypted backup then needs a new prefix; to continue it, add --backup-unencrypted'
-  );
-}
-
 /** Validates the flags and converts them to library options. */
 export function backupOptions(
   flags: BackupFlags & KeepFlags,
@@ -138,6 +128,7 @@ export function backupOptions(
       interval_ms: backupEvery,
       retain_ms: backupRetain ?? DEFAULT_RETAIN_MS,
       key_file: backupKey && resolve(backupKey),
+      unencrypted: flags.backupUnencrypted,
       ping_url: backupPing,
       has_program: flags.keep !== undefined,
     },

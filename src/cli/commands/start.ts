@@ -15,16 +15,12 @@ import { commandOf } from '../../app/runtime/runner/app-program.js';
 import { parseCalls } from '../../app/calls/programs.js';
 import { refuseUnsafe, unsafeOptions, whyExposed } from '../../options/unsafe-settings.js';
 import { checkOptions } from '../../server/check-options.js';
+import { exposedSecrets } from '../../server/secret-files.js';
 import { levelFrom } from '../../common/log.js';
 import { standardError } from '../../common/output.js';
 import { Exit, exitCodeOf } from '../terminal/failure.js';
 import { configureHeap } from '../../common/heap.js';
-import {
-  backupDirectories,
-  backupOptions,
-  whyUnencrypted,
-  type BackupFlags,
-} from '../arguments/backup-flags.js';
+import { backupDirectories, backupOptions, type BackupFlags } from '../arguments/backup-flags.js';
 import { addNodeFlags, agentOptionsFrom, type NodeFlags } from '../arguments/node-flags.js';
 import {
   checkKeepFlags,
@@ -58,7 +54,6 @@ import { autoInit, checkAutoInit } from './auto-init.js';
 import { joinCluster } from './join.js';
 import { withOwnFronts } from './own-address.js';
 import { prepareBackup, protectCredentials, whyBackupIsForgotten } from './start-backup.js';
-import { exposedSecrets } from './secret-files.js';
 import { sharedStartFlags } from './start-line.js';
 import type { MembershipFlags } from '../arguments/membership-flags.js';
 import { nodeOptions } from '../config/config-flag.js';
@@ -127,7 +122,6 @@ export async function startOptions(flags: StartFlags): Promise<AgentOptions> {
     ...unsafeOptions(options),
     ...(await exposedSecrets(options)),
     whyModeIsMissing(flags),
-    whyUnencrypted(flags),
     await whyBackupIsForgotten(options),
     whyKeepIsRefused(flags),
     whyDataIsRefused(data_dir),

@@ -1,7 +1,7 @@
 import { stat } from 'node:fs/promises';
-import { parseCalls } from '../../app/calls/programs.js';
-import { whyNotPrivate } from '../../keys/key-file.js';
-import type { AgentOptions } from '../../options/options.js';
+import { parseCalls } from '../app/calls/programs.js';
+import { whyNotPrivate } from '../keys/key-file.js';
+import type { AgentOptions } from '../options/options.js';
 
 /**
  * Returns a reason for each of the node's secrets that every local user can read. The cluster key is checked
