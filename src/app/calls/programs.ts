@@ -8,7 +8,7 @@ import {
 import { readHeaders } from './headers.js';
 import { isUrl, readService, type Service } from './service.js';
 import { isTargetName, type CallTarget } from './target.js';
-import { printable, type Log } from '../../common/logging.js';
+import type { Log } from '../../common/logging.js';
 import { OptionError, type AgentOptions } from '../../options/options.js';
 
 /** A parsed flag value such as `pay=https://pay.example/charges`. */
@@ -17,19 +17,17 @@ interface Named {
   readonly command: string;
 }
 
-/** Parses `NAME=COMMAND`. Throws an OptionError. */
+/** Parses `NAME=COMMAND`. Throws an OptionError, which reaches the log and so quotes no part that may be a secret. */
 export function readCall(text: string, flag: string): Named {
   const at = text.indexOf('=');
   const name = text.slice(0, Math.max(at, 0));
   const example = `${flag} pay=https://pay.example/charges or ${flag} refund=./refund.sh`;
   if (at < 0) {
-    throw new OptionError(
-      `${flag}: "${printable(text)}" has no name; expected NAME=COMMAND, such as ${example}`,
-    );
+    throw new OptionError(`${flag}: a target has no name; expected NAME=COMMAND, such as ${example}`);
   }
   if (!isTargetName(name)) {
     throw new OptionError(
-      `${flag}: "${printable(name)}" is not a valid name; use up to 64 ` +
+      `${flag}: the text before "=" is not a valid name; use up to 64 ` +
         `letters, digits, dots, hyphens and underscores, such as ${example}`,
     );
   }

@@ -1,5 +1,4 @@
 import { parseArgs } from 'node:util';
-import { printable } from '../../common/logging.js';
 
 /** An HTTP call target, as configured by the operator. */
 export interface Service {
@@ -19,7 +18,7 @@ export function isUrl(word: string): boolean {
 export function readUrl(text: string): URL {
   const url = URL.canParse(text) ? new URL(text) : undefined;
   if (url === undefined || !['http:', 'https:'].includes(url.protocol)) {
-    throw new Error(`"${printable(text)}" is not an HTTP or HTTPS URL, such as https://pay.example/charges`);
+    throw new Error('the target is not an HTTP or HTTPS URL, such as https://pay.example/charges');
   }
   if (url.username !== '' || url.password !== '') {
     throw new Error(
@@ -38,6 +37,7 @@ export function readService(words: readonly string[]): Service {
     options: { headers: { type: 'string' }, inside: { type: 'boolean' } },
   });
   const [url = '', ...more] = positionals;
-  if (more.length > 0) throw new Error(`unexpected argument "${printable(more.join(' '))}" after the URL`);
+  if (more.length > 0)
+    throw new Error('unexpected argument after the URL; only --headers and --inside may follow it');
   return { url: readUrl(url), headers: values.headers, inside: values.inside === true };
 }

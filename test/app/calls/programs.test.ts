@@ -38,17 +38,17 @@ describe('parsing of --call', () => {
 
   it('rejects an invalid definition with the cause and the remedy', async () => {
     const refusals: Readonly<Record<string, string>> = {
-      'https://pay.example/': `--call: "https://pay.example/" has no name; expected NAME=COMMAND, such as --call pay=https://`,
-      '=/bin/true': '--call: "" is not a valid name; use up to 64 letters',
-      'a b=/bin/true': '--call: "a b" is not a valid name',
+      'https://ann:SECRET@pay.example/': `--call: a target has no name; expected NAME=COMMAND, such as --call pay=https://`,
+      '=/bin/true': '--call: the text before "=" is not a valid name; use up to 64 letters',
+      'https://ann:SECRET@pay.example/?a=b': '--call: the text before "=" is not a valid name',
       'pay=': '--call pay: the command is empty; give a program, such as --call pay="python3',
       'pay=no-such-program': '--call pay: no such program "no-such-program" on PATH',
       'pay=echo a > b': `has no effect; use: --call pay="sh -c 'echo …'"`,
       "pay=echo 'a": '--call pay: unterminated quote or escape',
-      'pay=ftp://pay.example/':
-        '--call pay: "ftp://pay.example/" is not an HTTP or HTTPS URL, such as https://',
+      'pay=ftp://ann:SECRET@pay.example/':
+        '--call pay: the target is not an HTTP or HTTPS URL, such as https://',
       'pay=https://pay.example/ --header x': `--call pay: Unknown option '--header'`,
-      'pay=https://pay.example/ again': '--call pay: unexpected argument "again" after the URL',
+      'pay=https://pay.example/ SECRET': '--call pay: unexpected argument after the URL',
       [`pay=https://pay.example/ --headers ${tmpdir()}/no/such`]:
         '--call pay: --headers: cannot read the file: ENOENT',
     };
@@ -58,7 +58,7 @@ describe('parsing of --call', () => {
         (error: unknown) => error,
       );
       expect(refusal, text).to.be.instanceOf(OptionError);
-      expect(String(refusal)).to.include(expected);
+      expect(String(refusal)).to.include(expected).and.not.include('SECRET');
     }
     expect(await read('a=/bin/true', 'a=/bin/false').catch(String)).to.include('--call: a is defined twice');
   });

@@ -69,9 +69,8 @@ describe('paxosd post', () => {
 
   it('rejects an invalid URL and a URL with credentials', async () => {
     const refusals = {
-      'pay.example/charges':
-        '"pay.example/charges" is not an HTTP or HTTPS URL, such as https://pay.example/charges',
-      'ftp://127.0.0.1/': '"ftp://127.0.0.1/" is not an HTTP or HTTPS URL',
+      'pay.example/charges': 'the target is not an HTTP or HTTPS URL, such as https://pay.example/charges',
+      'ftp://127.0.0.1/': 'the target is not an HTTP or HTTPS URL',
       'http://ann:secret@127.0.0.1/': 'credentials in a URL are visible to all users of this machine',
     };
     await Promise.all(
