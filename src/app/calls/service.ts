@@ -37,7 +37,8 @@ export function readService(words: readonly string[]): Service {
     options: { headers: { type: 'string' }, inside: { type: 'boolean' } },
   });
   const [url = '', ...more] = positionals;
-  if (more.length > 0)
+  if (more.length > 0) {
     throw new Error('unexpected argument after the URL; only --headers and --inside may follow it');
+  }
   return { url: readUrl(url), headers: values.headers, inside: values.inside === true };
 }
