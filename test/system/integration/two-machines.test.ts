@@ -85,7 +85,7 @@ describeWithMinio('two machines and a bucket', function () {
     await untilPair(a, 'alone', /has run alone since \d{4}-.* UTC/);
     await all.client().request('alone');
     expect((await all.command('members', a.name)).stdout).to.match(
-      / demoted +unreachable[^]*paxosd replace \d HOST:PORT/,
+      / demoted +unreachable[^]*"[^"]*paxosd[^"]* replace \d HOST:PORT/,
     );
     // With a cluster key, /readyz omits the details.
     const readiness = await a.get(testToken() === undefined ? '/readyz' : '/status');
