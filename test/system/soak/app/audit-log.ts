@@ -1,6 +1,6 @@
 /**
  * Checks the nodes' logs for false alarms of audits (docs/design/audits.md). The application is deterministic and has
- * a `digest`, and no fault changes its state, so every report of a difference or of damage is a violation.
+ * a `digest`, so every report of a difference or of damage is a violation, unless an edited row explains it.
  */
 import type { TestNode } from '../../../support/cluster.js';
 import type { LogLine, Program } from '../../../support/process.js';
@@ -17,12 +17,24 @@ const ALARM_CODES: ReadonlySet<string> = new Set([
   'app-damaged',
 ]);
 
+/** A node logs these when it finds a difference, and when a rebuild or another audit ends its doubt. */
+const REPAIR_CODES: ReadonlySet<string> = new Set(['state-differs', 'state-repaired']);
+
+interface Edit {
+  readonly node: TestNode;
+  /** If too few nodes agree to outvote a leader, its correct followers rebuild first. */
+  has_led: boolean;
+  readonly lines_of_others: string[];
+}
+
 export class AuditLog {
   /** The number of lines that were read, per process. */
   readonly #read = new WeakMap<Program, number>();
   /** The nodes that have saved a verified snapshot, by its entry. */
   readonly #verified = new Map<unknown, Set<TestNode>>();
-  readonly totals = { verified_snapshots: 0, unverified_snapshots: 0 };
+  /** The edit whose repair is not confirmed yet. */
+  #edit: Edit | undefined;
+  readonly totals = { verified_snapshots: 0, unverified_snapshots: 0, rebuilds: 0, challenges: 0 };
 
   constructor(
     private readonly nodes: readonly TestNode[],
@@ -40,10 +52,29 @@ export class AuditLog {
     }
   }
 
+  onEdit(node: TestNode, is_leader: boolean): void {
+    this.read();
+    this.#edit = { node, has_led: is_leader, lines_of_others: [] };
+  }
+
+  onRepaired(): void {
+    this.read();
+    const { has_led, lines_of_others } = this.#edit!;
+    this.#edit = undefined;
+    if (!has_led) for (const line of lines_of_others) this.report.violation(line);
+    else if (lines_of_others.length > 0) this.totals.challenges++;
+  }
+
+  #onAlarm(node: TestNode, line: LogLine): void {
+    const text = `${node.name} has logged a false alarm: ${JSON.stringify(line)}`;
+    if (this.#edit === undefined || !REPAIR_CODES.has(line.code)) this.report.violation(text);
+    else if (node !== this.#edit.node) this.#edit.lines_of_others.push(text);
+    else if (line.code === 'state-repaired') this.totals.rebuilds++;
+  }
+
   #onLine(node: TestNode, line: LogLine): void {
-    if (ALARM_CODES.has(line.code)) {
-      this.report.violation(`${node.name} has logged a false alarm: ${JSON.stringify(line)}`);
-    }
+    if (ALARM_CODES.has(line.code)) this.#onAlarm(node, line);
+    if (line.code === 'leading' && node === this.#edit?.node) this.#edit.has_led = true;
     if (line.code !== 'snapshot') return;
     if (line['is_verified'] !== true) {
       this.totals.unverified_snapshots++;

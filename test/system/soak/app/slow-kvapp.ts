@@ -2,12 +2,13 @@
  * The application of the soak test: a slow key-value store that also takes orders, and counts units of work.
  * Its first argument is its release. An order records the release, so a replay by another one changes the state.
  *
- * From its second release on, it commits its state to the file in `DATABASE`. The first also runs on paxosd 1.0.0.
+ * From its second release on, it commits its state to the file in `DATABASE`. The first also runs on earlier releases of paxosd.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { runApp, type TimedRequest } from '../../../../clients/typescript/index.js';
 import { FileDatabase } from './file-database.js';
 import type { StoredOrder } from './ledger.js';
+import { StaticTable } from './static-table.js';
 
 /** The default limits the capacity to 100 writes per second. */
 const WRITE_MS = Number(process.env['WRITE_MS'] ?? 10);
@@ -31,6 +32,7 @@ interface State {
 
 const release = process.argv[2]!;
 const database = new FileDatabase<State>(process.env['DATABASE']!, { values: {}, orders: {}, work_done: 0 });
+const table = new StaticTable(process.env['DATABASE']!);
 
 /** Blocks the process, but leaves the CPU to the nodes. */
 function block(duration_ms: number): void {
@@ -84,12 +86,14 @@ function later(id: string, { called, outcome }: TimedRequest): void {
 
 function save(path: string): void {
   block(SAVE_MS);
-  writeFileSync(path, JSON.stringify(database.state));
+  writeFileSync(path, JSON.stringify({ state: database.state, rows: table.read() }));
 }
 
 function load(path: string): void {
   block(LOAD_MS);
-  database.state = JSON.parse(readFileSync(path, 'utf8')) as State;
+  const { state, rows } = JSON.parse(readFileSync(path, 'utf8')) as { state: State; rows: number[] };
+  database.state = state;
+  table.write(rows);
 }
 
 /** The order of the keys follows from the log, so equal states have equal files. */

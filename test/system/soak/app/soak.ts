@@ -23,6 +23,8 @@ import { oneOffBackupOf, readRestored, takeOneOffBackup } from './backups.js';
 import { CallService } from './call-service.js';
 import { FileDatabase } from './file-database.js';
 import { Operator } from './operator.js';
+import { RowEditor } from './row-editor.js';
+import { StaticTable } from './static-table.js';
 import { read, Traffic } from './traffic.js';
 
 export interface Options {
@@ -35,7 +37,10 @@ const PERIOD_MS = 60_000;
 /** The rest of the run has no faults and no restarts, which would hide a leak. */
 const FAULT_SHARE = 0.75;
 
-/** The shares of the periods of faults that have a burst, and a new release of the application. */
+/**
+ * The shares of the periods of faults that have a burst, and a new release of the application. Each period without a
+ * release has an edited row.
+ */
 const BURST_PROBABILITY = 0.4;
 const ROLLOUT_PROBABILITY = 0.5;
 
@@ -63,6 +68,7 @@ class VersionedStore implements Workload {
   readonly #continuous_backup: string;
   readonly #leaks: LeakCheck;
   readonly #audits: AuditLog;
+  readonly #editor: RowEditor;
   #work_before_backup = 0;
   #periods = 0;
   #faults = 0;
@@ -82,6 +88,8 @@ class VersionedStore implements Workload {
     this.#leaks = new LeakCheck(report);
     // The nodes that restore the backups are appended to `cluster.nodes`, but have no peer to compare with.
     this.#audits = new AuditLog([...cluster.nodes], report);
+    const tables = cluster.nodes.map((_, i) => new StaticTable(databaseOf(report, i)));
+    this.#editor = new RowEditor(this.#world, tables, this.#audits, report);
     this.#traffic = new Traffic(cluster, service);
     this.#clients = Array.from({ length: CHECKED_LOAD.clients + 1 }, () => cluster.client());
   }
@@ -168,16 +176,23 @@ class VersionedStore implements Workload {
     const { random } = this;
     const actions = new Map([['faults', () => this.#injectFaults()]]);
     if (random.chance(BURST_PROBABILITY)) actions.set('burst', () => this.#traffic.burst());
-    if (random.chance(ROLLOUT_PROBABILITY)) {
+    const has_rollout = random.chance(ROLLOUT_PROBABILITY);
+    if (has_rollout) {
       const is_installed_first = random.chance(0.5);
       const name = is_installed_first ? 'rollout of installed files' : 'rollout node by node';
       actions.set(name, () => this.#operator.upgradeApplication(is_installed_first));
+    } else {
+      const delay_ms = random.below(PERIOD_MS);
+      const editor_random = new SeededRandom(random.below(2 ** 31));
+      const edit = (): Promise<void> => this.#editor.editAndAwaitRepair(editor_random);
+      actions.set('edited row', () => pause(delay_ms).then(edit));
     }
     const network = random.pick(NETWORKS);
     const central_node = random.below(NODES);
     const runAll = async (): Promise<void> => {
       await this.links.set(PROFILES[network], central_node);
       await Promise.all([...actions.values()].map((action) => action()));
+      if (!has_rollout) await this.#editor.expectEqualStates();
     };
     return { name: `${[...actions.keys()].join(', ')} on the network ${network}`, action: runAll };
   }
@@ -231,6 +246,7 @@ class VersionedStore implements Workload {
       checked_operations: checkedOperations(),
       ...this.#traffic.totals,
       ...work,
+      ...this.#editor.totals,
       ...this.#audits.totals,
     };
   }
