@@ -14,6 +14,7 @@ import { PROJECT } from '../../support/project.js';
 import { RELEASES } from '../../support/releases.js';
 import { expectKeys, put, rebuildAt, succeed } from '../../support/restoring.js';
 import { extract, storeFlags } from './released-data/archives.js';
+import { putOnce } from './released-data/keyed-requests.js';
 import { rows as pair } from './released-data/pair.js';
 
 /** Unpacks an archive, and returns a node that has its data directory. */
@@ -148,6 +149,41 @@ for (const release of ['0.5.0', '0.6.0', '0.7.0', '0.8.0', '1.0.0', '1.1.0'] as 
     }
   });
 }
+
+describe('integration: idempotency keys of release 2.0.0 (test/journal/released/README.md)', function () {
+  this.timeout(TEST_TIMEOUT_MS);
+  const cluster = useClusters();
+  const options = { nodes: 0, app: 'kvapp', flags: ['--app-version', 'v1', '--http-requests'] };
+
+  /** A repeated request that was executed again would overwrite the new value. */
+  async function expectRetainedKeys(all: Cluster, node: TestNode): Promise<void> {
+    await expectKeys(all, [node], 'first', 'last');
+    const client = all.client({ servers: node.name });
+    for (const key of ['first', 'last']) {
+      await client.request(JSON.stringify({ op: 'put', key, value: 'new' }));
+      await putOnce(node, key);
+      const { value } = await client.request(JSON.stringify({ op: 'get', key }));
+      expect(JSON.parse(value), key).to.deep.equal({ ok: true, value: 'new' });
+    }
+  }
+
+  it('hold in a directory of format 7', async () => {
+    const all = await cluster(options);
+    const node = await unpack(all, '2.0.0-keys.tar.gz');
+    expect(await readIdentity(node.directory)).to.include({ format: 7 });
+    await start(node, '--backup-off');
+    await expectRetainedKeys(all, node);
+  });
+
+  for (const [kind, source] of Object.entries({ 'one-off': 'backup', continuous: 'store' })) {
+    it(`hold after a restore of the ${kind} backup`, async () => {
+      const all = await cluster(options);
+      extract('2.0.0-keys.tar.gz', all.directory);
+      const node = await rebuildAt(await all.another(), 'restore', join(all.directory, source));
+      await expectRetainedKeys(all, node);
+    });
+  }
+});
 
 describe('integration: other data of the releases (test/journal/released/README.md)', function () {
   this.timeout(TEST_TIMEOUT_MS);

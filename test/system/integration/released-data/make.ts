@@ -7,6 +7,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { chmodSync, existsSync, linkSync, mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { openStore } from '../../../../src/object-store/open-store.js';
+import { caughtUp } from '../../../backup/continuous/support.js';
 import { unshareCommand } from '../../faults/support/namespaces.js';
 import { Cluster, type TestNode } from '../../../support/cluster.js';
 import { FilesMachine } from '../../../support/files-service.js';
@@ -15,6 +16,7 @@ import { eventually } from '../../../support/process.js';
 import { initializeWithRelease, RELEASES } from '../../../support/releases.js';
 import { backUp, put } from '../../../support/restoring.js';
 import { archivePath, storeFlags } from './archives.js';
+import { putOnce } from './keyed-requests.js';
 import { bucketUrl, MINIO_PORT, pairIn, untilPair } from './pair.js';
 
 const SEGMENT_BYTES = 128 * 1024;
@@ -49,6 +51,27 @@ async function makeApp(all: Cluster, form: 'data' | 'backup'): Promise<string[]>
   await node.kill();
   renameSync(source, join(all.directory, form));
   return [form];
+}
+
+/** Returns the files to archive. */
+async function makeKeys(all: Cluster): Promise<string[]> {
+  const node = await all.another();
+  await initialize([node]);
+  const flags = [...KVAPP_FLAGS, '--http-requests'];
+  await node.start(...flags, '--snapshot-log-bytes', '100000');
+  await putOnce(node, 'first');
+  while (existsSync(join(node.directory, 'journal/0000000001.log'))) {
+    await put(all, [node], 'filler'.repeat(1_000));
+  }
+  await node.process.end('SIGTERM');
+  await node.start(...flags, '--backup-to', join(all.directory, 'store'), '--backup-unencrypted');
+  await caughtUp(node);
+  await putOnce(node, 'last');
+  await caughtUp(node);
+  renameSync(await backUp(all, node), join(all.directory, 'backup'));
+  await node.kill();
+  renameSync(node.directory, join(all.directory, 'data'));
+  return ['data', 'backup', 'store'];
 }
 
 /** Returns the files to archive. */
@@ -143,6 +166,7 @@ const MAKERS: Record<string, (all: Cluster) => Promise<string[]>> = {
   'directory-backup': (all) => makeDirectory(all, 'backup'),
   directory: makeDirectory,
   attachments: (all) => makeDirectory(all, 'attachments'),
+  keys: makeKeys,
   pair: makePair,
 };
 
