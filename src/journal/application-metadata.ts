@@ -74,7 +74,7 @@ interface MetadataFields {
   readonly is_unchecked?: boolean | undefined;
   /** The only version that has used the files since they last matched the log; see `FileGuard`. */
   readonly used_by?: string | undefined;
-  /** Set from an orderly stop until the next start; see `recordStoppedFiles`. */
+  /** Set from an orderly stop until the application's next start; see `recordStoppedFiles`. */
   readonly files_stamp?: string | undefined;
   /**
    * The entries below this predate the first release that wrote this file. Earlier releases may have sent

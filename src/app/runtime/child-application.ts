@@ -53,7 +53,7 @@ import { ReadCache } from './read-cache.js';
 import { isAppDirectoryUsed } from './runner/app-directory.js';
 import { AppProcess, type AppProcessCallbacks, type AppProcessOptions } from './runner/app-process.js';
 import { openOwnerCheckedListener } from './runner/owner-checked-listener.js';
-import { recordStoppedFiles } from './runner/stopped-files.js';
+import { clearFilesStamp, recordStoppedFiles } from './runner/stopped-files.js';
 import { SharedFileGuard } from './shared-files.js';
 import type { SaveRequest, SnapshotChecker, SnapshotFault } from './snapshot-check.js';
 import { StartingState } from './starting-state.js';
@@ -254,7 +254,7 @@ export class ChildApplication extends Application {
       admitFiles: (first) =>
         this.#starting_state.admit(first, () => this.options.note?.is_unchecked === true),
       resume: checkpoints && ((token, has_time) => this.#resume(token, has_time, checkpoints, driver)),
-      beforeStart: async () => this.#file_guard?.beforeStart(this.program.versions.scanning),
+      beforeStart: () => this.#beforeStart(),
       source: {
         ...source,
         committed: () => {
@@ -278,6 +278,12 @@ export class ChildApplication extends Application {
       timing: { hang_ms, ...(step_timeout_ms !== undefined && { step_timeout_ms }) },
       ...(this.options.is_guarded && { openListener: openOwnerCheckedListener(this.options.user) }),
     });
+  }
+
+  async #beforeStart(): Promise<void> {
+    const { note } = this.options;
+    await this.#file_guard?.beforeStart(this.program.versions.scanning);
+    if (note !== undefined) await clearFilesStamp(note);
   }
 
   /** Chooses the snapshot for an application that has requested the log from `first`. */

@@ -74,6 +74,8 @@ describe('a node with the SQLite adapter', function () {
     expect(existsSync(changed), 'after a restart without an edit').to.equal(false);
 
     await node.process.end('SIGTERM');
+    // A start that fails must not end the detection.
+    expect((await node.refusal('--app', './mistyped')).text).to.include('no such program');
     {
       using other = new DatabaseSync(join(node.directory, 'app-files/app.db'));
       other.exec('update t set id = 9 where id = 2');

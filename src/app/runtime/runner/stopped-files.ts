@@ -31,7 +31,9 @@ export async function recordStoppedFiles({ path }: AppDirectory, note: Note): Pr
 export async function setChangedFilesAside({ path }: AppDirectory, note: Note, log: Log): Promise<void> {
   if (note.files_stamp === undefined) return;
   const stamp = await stampOf(path);
-  if (stamp !== undefined && stamp !== note.files_stamp) {
+  // The stamp stays, because this start may fail, and the files may be edited before the next one.
+  if (stamp === note.files_stamp) return;
+  if (stamp !== undefined) {
     const changed = await moveAside(path, note).catch((error: unknown) => {
       const text = `${CHANGED}, and the node cannot move them: ${describeError(error)}. Move them out of ${path}`;
       throw new Error(text, { cause: error });
@@ -39,7 +41,12 @@ export async function setChangedFilesAside({ path }: AppDirectory, note: Note, l
     const text = `${CHANGED}, so they were moved to ${changed}, and a snapshot replaces them. Change data only through requests`;
     log('warn', 'app-files-changed', text);
   }
-  await note.keep({ files_stamp: undefined });
+  await clearFilesStamp(note);
+}
+
+/** Call before each start of the application, whose own writes must not count as a change after a crash. */
+export async function clearFilesStamp(note: Note): Promise<void> {
+  if (note.files_stamp !== undefined) await note.keep({ files_stamp: undefined });
 }
 
 /**
