@@ -35,22 +35,32 @@ export function storeEnvironment(): Environment {
   return { ...process.env, ...hidden };
 }
 
-/**
- * Removes the store's credentials from `process.env`, which child processes inherit. The `AWS_*` keys are
- * removed only if the store uses them; otherwise they belong to the program. Returns whether they were.
- */
-export function hideCredentials(uses_s3: boolean): boolean {
+/** Whether any of a node's stores is in S3. */
+export function usesS3(urls: readonly (string | true | undefined)[]): boolean {
+  return urls.some((url) => typeof url === 'string' && /^s3:/i.test(url));
+}
+
+/** The names of the `AWS_*` keys if the store uses them. Otherwise they belong to the program. */
+export function awsSecretsOfStore(uses_s3: boolean): readonly string[] {
   const env = storeEnvironment();
   const has_own = ['ACCESS_KEY_ID', 'CREDENTIALS_FILE', 'CREDENTIALS_COMMAND'].some(
     (name) => env[OWN_PREFIX + name],
   );
-  const uses_aws = uses_s3 && !has_own && Boolean(env['AWS_ACCESS_KEY_ID']);
+  return uses_s3 && !has_own && env['AWS_ACCESS_KEY_ID'] ? AWS_SECRETS : [];
+}
+
+/**
+ * Removes the store's credentials from `process.env`, which child processes inherit. Returns whether they include
+ * the `AWS_*` keys.
+ */
+export function hideCredentials(uses_s3: boolean): boolean {
+  const aws_secrets = awsSecretsOfStore(uses_s3);
   for (const name of Object.keys(process.env)) {
-    if (!name.startsWith(OWN_PREFIX) && !(uses_aws && AWS_SECRETS.includes(name))) continue;
+    if (!name.startsWith(OWN_PREFIX) && !aws_secrets.includes(name)) continue;
     hidden[name] = process.env[name];
     Reflect.deleteProperty(process.env, name);
   }
-  return uses_aws;
+  return aws_secrets.length > 0;
 }
 
 /** Caches credentials until they are about to expire or the store rejects them. */

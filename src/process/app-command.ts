@@ -113,13 +113,18 @@ const PYTHON_DEFAULTS = { PYTHONUNBUFFERED: '1', PYTHONHASHSEED: '0' };
 /** Names the private directory of an application. Each process gets its own, so it is never inherited. */
 export const APP_DIR_VARIABLE = 'PAXOSD_APP_DIR';
 
-const OWN_SECRETS: ReadonlySet<string> = new Set(['PAXOSD_KEY_FILE', 'PAXOSD_CLIENT']);
+const own_secrets = new Set(['PAXOSD_KEY_FILE', 'PAXOSD_CLIENT']);
+
+/** Omits further variables from `inheritedEnvironment`. An embedded node must not delete those of its caller. */
+export function withholdVariables(names: readonly string[]): void {
+  for (const name of names) own_secrets.add(name);
+}
 
 /** Returns the part of the node's environment that its children inherit. */
 export function inheritedEnvironment(options: CommandOptions): Record<string, string | undefined> {
   // Children must not get the node's credentials. The application connects to its node in plain text.
   const own = Object.entries(options.env).filter(
-    ([name]) => !OWN_SECRETS.has(name) && !name.startsWith('PAXOSD_S3_') && name !== APP_DIR_VARIABLE,
+    ([name]) => !own_secrets.has(name) && !name.startsWith('PAXOSD_S3_') && name !== APP_DIR_VARIABLE,
   );
   return { ...Object.fromEntries(own), PATH: searchPath(options) };
 }

@@ -38,6 +38,8 @@ import { Flushes } from '../journal/flushes.js';
 import { advertisedAddress, resolveListenAddress } from '../cluster/endpoint/listening.js';
 import { CLIENT_IDS_PER_ROUND } from '../core/types/message.js';
 import { publicClusterName } from '../cluster/members/member-lists.js';
+import { awsSecretsOfStore, usesS3 } from '../object-store/credentials.js';
+import { withholdVariables } from '../process/app-command.js';
 import { refuseUnsafe } from '../options/unsafe-settings.js';
 import { checkOptions } from './check-options.js';
 import { exposedSecrets } from './secret-files.js';
@@ -112,7 +114,7 @@ export async function recover(deps: RecoveryOptions): Promise<Recovered> {
   const { options, log, cleanup, onIdentified } = deps;
   const { data_dir } = options;
   checkOptions(options);
-  refuseUnsafe(...(await exposedSecrets(options)));
+  await protectSecrets(options);
   const clock = new Clock();
   const started_ms = performance.now();
   const lock = await lockDirectory(data_dir);
@@ -178,6 +180,12 @@ export async function recover(deps: RecoveryOptions): Promise<Recovered> {
     address,
     security,
   };
+}
+
+/** Call before any child process is configured. */
+async function protectSecrets(options: AgentOptions): Promise<void> {
+  refuseUnsafe(...(await exposedSecrets(options)));
+  withholdVariables(awsSecretsOfStore(usesS3([options.backup?.url, options.tiebreaker])));
 }
 
 /** Records what this start shows about the application. Resolves to `Recovered.earlier`. */

@@ -1,12 +1,14 @@
 import { once } from 'node:events';
-import { chmod, writeFile } from 'node:fs/promises';
+import { chmod, readFile, writeFile } from 'node:fs/promises';
 import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect } from 'chai';
 import { createAgent, initialise, type Agent, type AgentOptions } from '../../src/index.js';
 import { readIdentity } from '../../src/journal/identity.js';
+import { joinWords } from '../../src/process/shell-words.js';
 import { freePorts } from '../support/cluster-ports.js';
+import { eventually } from '../support/process.js';
 import { useTempDirectory } from '../support/temp-directory.js';
 
 describe('server, the agent as a library', () => {
@@ -50,6 +52,24 @@ describe('server, the agent as a library', () => {
     const backup = { url: `s3://bucket/shop?endpoint=http://127.0.0.1:${port}`, retain_ms: Infinity };
     expect(await startWith({ backup })).to.include('Add --backup-key');
     expect(await startWith({ backup: { ...backup, unencrypted: true } })).to.equal('started');
+  });
+
+  it("withholds the backup's AWS keys from the application, and leaves them to the caller", async () => {
+    const [port] = await freePorts(1);
+    const url = `s3://bucket/shop?endpoint=http://127.0.0.1:${port}`;
+    const file = join(directory(), 'environment');
+    const app = joinWords(['sh', '-c', 'env > "$0.new" && mv "$0.new" "$0"; exec sleep 60', file]);
+    const before = process.env;
+    process.env = { PATH: before['PATH'], AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 'secret' };
+    try {
+      const backup = { url, retain_ms: Infinity, unencrypted: true };
+      expect(await startWith({ app, backup })).to.equal('started');
+      const text = await eventually('the application', () => readFile(file, 'utf8').catch(() => undefined));
+      expect(text).to.include('PAXOS_PORT').and.not.include('AWS_');
+      expect(process.env).to.include({ AWS_SECRET_ACCESS_KEY: 'secret' });
+    } finally {
+      process.env = before;
+    }
   });
 
   it('refuses a backup key that every local user can read', async () => {

@@ -9,7 +9,7 @@ import {
 import { timelinesOf } from '../../backup/continuous/layout.js';
 import { removeInterruptedRestore } from '../../backup/new-directory.js';
 import type { Log } from '../../common/logging.js';
-import { hideCredentials } from '../../object-store/credentials.js';
+import { hideCredentials, usesS3 } from '../../object-store/credentials.js';
 import { openStore } from '../../object-store/open-store.js';
 import { createStoreDirectory } from '../../object-store/directory-store.js';
 import { describeError, hasCode } from '../../common/errors.js';
@@ -36,7 +36,7 @@ interface Flags {
 
 /** Call before any child process is configured. `urls` are the stores that the node uses. */
 export function protectCredentials(urls: readonly (string | true | undefined)[], log: Log): void {
-  if (!hideCredentials(urls.some((url) => typeof url === 'string' && url.startsWith('s3:')))) return;
+  if (!hideCredentials(usesS3(urls))) return;
   const text =
     'the AWS_* keys are used for the bucket and hidden from the program. If it needs them, also set PAXOSD_S3_*';
   log('info', 'backup-credentials', text);
