@@ -70,8 +70,9 @@ export async function checkCommand(options: CommandOptions): Promise<CheckedComm
     // A shell would not find a bundled program by its name.
     const is_ours = typeof found !== 'string' && found.length > 1;
     const line = `${joinWords(is_ours ? found : [program])} …`;
-    const text = `the command is not run by a shell, so ${printable(sign)} has no effect; use:`;
-    return refusal(`${text} ${typed}${printable(withShell(line), Infinity)}`);
+    const text = `the command is not run by a shell, so ${printable(sign)} has no effect`;
+    const remedy = `${typed}${printable(withShell(line), Infinity)}`;
+    return refusal(`${text}; put the rest of the command in place of … and use: ${remedy}`);
   }
   if (typeof found === 'string') return { ok: false, text: `${about}: ${found}`, is_missing: true };
   const [file = '', ...ownArgs] = found;

@@ -82,7 +82,7 @@ describe('the --app command (spec.md, "Applications")', () => {
   });
 
   it('rejects shell operators and suggests a shell', async () => {
-    const advice = 'has no effect; use: --app';
+    const advice = 'has no effect; put the rest of the command in place of … and use: --app';
     expect(await errorOf('program > out.txt')).to.equal(
       `--app: the command is not run by a shell, so > ${advice} "sh -c 'program …'"`,
     );

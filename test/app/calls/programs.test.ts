@@ -43,7 +43,7 @@ describe('parsing of --call', () => {
       'https://ann:SECRET@pay.example/?a=b': '--call: the text before "=" is not a valid name',
       'pay=': '--call pay: the command is empty; give a program, such as --call pay="python3',
       'pay=no-such-program': '--call pay: no such program "no-such-program" on PATH',
-      'pay=echo a > b': `has no effect; use: --call pay="sh -c 'echo …'"`,
+      'pay=echo a > b': `in place of … and use: --call pay="sh -c 'echo …'"`,
       "pay=echo 'a": '--call pay: unterminated quote or escape',
       'pay=ftp://ann:SECRET@pay.example/':
         '--call pay: the target is not an HTTP or HTTPS URL, such as https://',
