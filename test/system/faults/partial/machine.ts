@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { allProcesses, linkTarget } from '../../../../src/process/processes.js';
 import type { TestNode } from '../../../support/cluster.js';
 import { eventually } from '../../../support/process.js';
@@ -17,9 +17,12 @@ export function run(file: string, ...words: string[]): string {
   return execFileSync(file, words, { encoding: 'utf8', timeout: 60_000 }).trim();
 }
 
-/** The mount point of the volume whose first directory is `directory`. */
+/**
+ * The mount point of the volume whose first directory is `directory`. It is outside the program's working directory,
+ * where the primary would report the volume's image as unreplicated data.
+ */
 export function volumeRoot(directory: string): string {
-  return `${directory}-volume`;
+  return `${dirname(directory)}-${basename(directory)}-volume`;
 }
 
 /** Moves the directories to a new file system in a sparse file. Returns a function that unmounts it. */
