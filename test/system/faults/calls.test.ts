@@ -80,11 +80,12 @@ describe('faults: calls', function () {
       const flags = ['--app-on', 'all', '--call', `pay=${charges.url}`];
       const all = await cluster({ nodes: 3, app: `${APP} free`, flags });
       const client = all.client(SHORT_TIMEOUTS);
+      // The first request causes a snapshot. If that covered the next one, the new version would simply load it.
+      await client.request('first');
+      for (const node of all.nodes) {
+        await node.until('the first snapshot', ({ snapshots }) => snapshots?.kept[0] !== undefined);
+      }
       expect((await client.request('old')).value).to.equal('sent');
-      await eventually('an active version', async () => {
-        const found = await Promise.all(all.nodes.map((node) => node.status()));
-        return found.every((status) => typeof status?.deciding === 'string') ? true : undefined;
-      });
       await Promise.all(all.nodes.map((node) => node.kill()));
       await Promise.all(all.nodes.map((node) => node.start('--app', APP)));
       const typed = await eventually('a readiness reason that suggests paxosd rewrite', async () => {
