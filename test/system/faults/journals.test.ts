@@ -339,7 +339,9 @@ describe('faults: journals', function () {
       const all = await cluster({ nodes: 1, starting: [] });
       const [node] = all.nodes as [TestNode];
       await fill(all, node, MANY_RECORDS);
-      await node.launch().until('its start', () => node.process.log('started')[0], RECOVERY_TIMEOUT_MS);
+      // No node has written this log, so nothing records that the cluster has had no application.
+      node.launch('--echo');
+      await node.process.until('its start', () => node.process.log('started')[0], RECOVERY_TIMEOUT_MS);
       const peak = await readFile(`/proc/${node.process.pid}/status`, 'latin1');
       const peak_mib = Number(/VmHWM:\s+(\d+) kB/.exec(peak)?.[1]) / 1024;
       expect(peak_mib).to.be.below(MAX_RESIDENT_MIB + (MANY_RECORDS * BYTES_PER_ENTRY) / 1024 / 1024);
