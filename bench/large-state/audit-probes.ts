@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { treeCpu_us } from '../proc.js';
 import { quantile } from '../stats.js';
-import { BenchError, until } from '../wait.js';
+import { BenchError, pause, until } from '../wait.js';
 import { hasUnfinishedSnapshot } from './events.js';
 import type { LedgerCluster, Machine } from './ledger-cluster.js';
 
@@ -23,10 +23,11 @@ export interface WriteWindow {
 /** Measures the writes that end while `period` runs. */
 export type MeasureWindow = (period: () => Promise<unknown>) => Promise<WriteWindow>;
 
-/** Runs `action` while `WRITERS` requests are in flight. */
+/** Runs `action` beside `WRITERS` writers, each of which waits for `pause_ms` after a response. */
 export async function underWrites<T>(
   cluster: LedgerCluster,
   action: (measure: MeasureWindow) => Promise<T>,
+  pause_ms = 0,
 ): Promise<T> {
   const client = cluster.client();
   const end = new AbortController();
@@ -36,6 +37,7 @@ export async function underWrites<T>(
       const sent_ms = performance.now();
       await client.request('add other');
       latencies_ms.push(performance.now() - sent_ms);
+      if (pause_ms > 0) await pause(pause_ms);
     }
   };
   const measure: MeasureWindow = async (period) => {
@@ -111,16 +113,24 @@ export class AuditWatch implements Disposable {
 export interface RepairTimes {
   readonly detected_ms: number;
   readonly repaired_ms: number;
+  readonly replayed_entries: number;
+}
+
+/** The entries of the log lines with this code. */
+function loggedEntries({ node }: Machine, code: string): number[] {
+  const lines = readFileSync(`${node.directory}.log`, 'utf8').split('\n').slice(0, -1);
+  const matching = lines.filter((line) => line.includes(`"code":"${code}"`));
+  return matching.map((line) => (JSON.parse(line) as { entry: number }).entry);
 }
 
 /** Changes a row that no response reveals, and waits until the node has repaired it. */
-export async function timeRepair({ options }: LedgerCluster, { node, home }: Machine): Promise<RepairTimes> {
+export async function timeRepair({ options }: LedgerCluster, machine: Machine): Promise<RepairTimes> {
+  const { node, home } = machine;
   const execute = (sql: string): unknown => {
     using database = new DatabaseSync(join(home, 'ledger.db'), { timeout: options.timeout_ms });
     return database.prepare(sql).get();
   };
-  const countOf = (code: string): number =>
-    readFileSync(`${node.directory}.log`, 'utf8').split(`"code":"${code}"`).length;
+  const countOf = (code: string): number => loggedEntries(machine, code).length;
   const before = { 'state-differs': countOf('state-differs'), 'state-repaired': countOf('state-repaired') };
   if (execute('update postings set amount = -1 where id = 1 returning id') === undefined) {
     throw new BenchError(`audits: the database of ${node.name} has no row to change`);
@@ -132,9 +142,11 @@ export async function timeRepair({ options }: LedgerCluster, { node, home }: Mac
     return performance.now() - began_ms;
   };
   const detected_ms = await logged_ms('state-differs');
+  const lastEntry = (code: string): number => loggedEntries(machine, code).at(-1) ?? 0;
+  const replayed_entries = lastEntry('state-differs') - lastEntry('snapshot');
   const repaired_ms = await logged_ms('state-repaired');
   if (execute('select id from postings where id = 1 and amount >= 0') === undefined) {
     throw new BenchError(`audits: ${node.name} has logged a repair, but its row is still changed`);
   }
-  return { detected_ms, repaired_ms };
+  return { detected_ms, repaired_ms, replayed_entries };
 }

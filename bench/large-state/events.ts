@@ -40,7 +40,7 @@ export interface LedgerEvent {
   readonly run: (subject: Subject) => Promise<void>;
 }
 
-async function repeat(client: Client, value: string, count: number): Promise<void> {
+export async function repeat(client: Client, value: string, count: number): Promise<void> {
   await Promise.all(Array.from({ length: count }, () => client.request(value)));
 }
 

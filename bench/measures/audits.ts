@@ -11,7 +11,7 @@ import {
   type RepairTimes,
   type WriteWindow,
 } from '../large-state/audit-probes.js';
-import { applied, fill, routineSnapshot, shortenReplay } from '../large-state/events.js';
+import { applied, fill, repeat, routineSnapshot, shortenReplay } from '../large-state/events.js';
 import { LedgerCluster } from '../large-state/ledger-cluster.js';
 import { treeWritten_bytes } from '../proc.js';
 import type { Table } from '../report.js';
@@ -30,6 +30,12 @@ const MAX_OTHER_WINDOW_MS = 30_000;
 /** The leader's schedule (`src/app/audit/schedule.ts`). The first audit of the writes also ends the warm-up. */
 const SCHEDULE = { min_interval_ms: 10_000, interval_per_cost: 50 };
 
+/** Each writer's pause under a moderate load, which is then at most 200 writes per second. */
+const MODERATE_PAUSE_MS = 80;
+
+/** Slightly fewer than the entries after which an audit's draft is retained, so that the replay is a long one. */
+const LOG_BEFORE_EDIT = { batches: 100, entries_per_batch: 1_000 };
+
 interface Run {
   readonly megabytes: number;
   readonly is_large: boolean;
@@ -41,6 +47,8 @@ interface Run {
   readonly idle_bytes: readonly number[];
   /** On a follower and on the leader; empty except for the smallest size. */
   readonly repairs: readonly RepairTimes[];
+  /** The same under a moderate load. */
+  readonly moderate_repairs: readonly RepairTimes[];
 }
 
 /** Measures what audits cost, and how soon they repair a changed row. */
@@ -108,7 +116,8 @@ async function measureClusters(
   const idle_bytes = await Promise.all(clusters.map((one) => idleWrites_bytes(one, scale.footprint.idle_ms)));
   const has_repairs = megabytes === Math.min(...scale.state_mb) && !is_large;
   const repairs = has_repairs ? await measureRepairs(cluster, watch) : [];
-  return { megabytes, is_large, own, other, cpu_ms, idle_bytes, repairs };
+  const moderate_repairs = has_repairs ? await measureModerateRepairs(cluster, watch) : [];
+  return { megabytes, is_large, own, other, cpu_ms, idle_bytes, repairs, moderate_repairs };
 }
 
 /** A restarted leader knows the size of the state only from its snapshot, and takes no part if that is large. */
@@ -177,6 +186,33 @@ function measureRepairs(cluster: LedgerCluster, watch: AuditWatch): Promise<Repa
   });
 }
 
+async function lengthenReplay(cluster: LedgerCluster): Promise<void> {
+  const client = cluster.client();
+  try {
+    for (let batch = 0; batch < LOG_BEFORE_EDIT.batches; batch++) {
+      await repeat(client, 'add other', LOG_BEFORE_EDIT.entries_per_batch);
+    }
+  } finally {
+    client.close();
+  }
+}
+
+/** Each repair ends with a snapshot, so the next one replays only the entries since then. */
+async function measureModerateRepairs(cluster: LedgerCluster, watch: AuditWatch): Promise<RepairTimes[]> {
+  const times: RepairTimes[] = [];
+  for (const role of [0, 2] as const) {
+    await cluster.ready();
+    await lengthenReplay(cluster);
+    const editAfterAudit = async (): Promise<RepairTimes> => {
+      await applied(cluster);
+      await watch.end();
+      return timeRepair(cluster, (await cluster.byRole())[role]);
+    };
+    times.push(await underWrites(cluster, editAfterAudit, MODERATE_PAUSE_MS));
+  }
+  return times;
+}
+
 /** The leader's measure of the cost includes waits for the disk, so the CPU time gives the shortest interval. */
 function shareOfTime({ is_large, own, cpu_ms }: Run): number {
   if (!is_large) return 1;
@@ -184,9 +220,24 @@ function shareOfTime({ is_large, own, cpu_ms }: Run): number {
   return own.duration_ms / (own.duration_ms + interval_ms);
 }
 
+type Rows = Record<string, (run: Run) => number | undefined>;
+
+function seconds(time_ms: number | undefined): number | undefined {
+  return time_ms && time_ms / 1000;
+}
+
+function repairRows(load: string, repairsOf: (run: Run) => readonly RepairTimes[]): Rows {
+  const rows: Rows = {};
+  for (const [i, owner] of ["a follower's", "the leader's"].entries()) {
+    rows[`${load}: detection of ${owner} row, s`] = (run) => seconds(repairsOf(run)[i]?.detected_ms);
+    rows[`${load}: repair of ${owner} row, s`] = (run) => seconds(repairsOf(run)[i]?.repaired_ms);
+    rows[`${load}: entries replayed for ${owner} row`] = (run) => repairsOf(run)[i]?.replayed_entries;
+  }
+  return rows;
+}
+
 function tableOf(runs: readonly Run[], idle_ms: number): Table {
-  const seconds = (time_ms: number | undefined): number | undefined => time_ms && time_ms / 1000;
-  const rows: Record<string, (run: Run) => number | undefined> = {
+  const rows: Rows = {
     'window, s': ({ own }) => seconds(own.duration_ms),
     'share of the time in such windows, %': (run) => 100 * shareOfTime(run),
     'writes/s': ({ own }) => own.per_second,
@@ -198,10 +249,8 @@ function tableOf(runs: readonly Run[], idle_ms: number): Table {
     'CPU time of an audit, first follower, ms': ({ cpu_ms }) => cpu_ms[0],
     'CPU time of an audit, second follower, ms': ({ cpu_ms }) => cpu_ms[1],
     'CPU time of an audit, leader, ms': ({ cpu_ms }) => cpu_ms[2],
-    "detection of a follower's row, s": ({ repairs }) => seconds(repairs[0]?.detected_ms),
-    "repair of a follower's row, s": ({ repairs }) => seconds(repairs[0]?.repaired_ms),
-    "detection of the leader's row, s": ({ repairs }) => seconds(repairs[1]?.detected_ms),
-    "repair of the leader's row, s": ({ repairs }) => seconds(repairs[1]?.repaired_ms),
+    ...repairRows('saturated', ({ repairs }) => repairs),
+    ...repairRows('moderate load', ({ moderate_repairs }) => moderate_repairs),
     [`bytes written in ${idle_ms / 1000} s without requests`]: ({ idle_bytes }) => idle_bytes[0],
     'those bytes, other checkout': ({ idle_bytes }) => idle_bytes[1],
   };
