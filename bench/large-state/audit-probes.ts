@@ -2,10 +2,11 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
+import type { AgentStatus } from '../../src/index.js';
 import { treeCpu_us } from '../proc.js';
 import { quantile } from '../stats.js';
 import { BenchError, pause, until } from '../wait.js';
-import { hasUnfinishedSnapshot } from './events.js';
+import { draftEntries, hasUnfinishedSnapshot } from './events.js';
 import type { LedgerCluster, Machine } from './ledger-cluster.js';
 
 export const WRITERS = 16;
@@ -58,17 +59,34 @@ export async function underWrites<T>(
   }
 }
 
-/** Counts audits. One lasts while any node has a draft, which is a snapshot file without the node's part. */
+/** Counts audits by their drafts, which are snapshot files without the node's part. */
 export class AuditWatch implements Disposable {
   #begun = 0;
   #ended = 0;
+  /** The entries of the drafts at the last poll. */
+  #entries: ReadonlySet<number>;
   readonly #timer = setInterval(() => this.#poll(), DRAFT_POLL_MS);
 
-  constructor(private readonly cluster: LedgerCluster) {}
+  constructor(private readonly cluster: LedgerCluster) {
+    this.#entries = new Set(cluster.members.flatMap(draftEntries));
+  }
 
   #poll(): void {
-    if (this.cluster.members.some(hasUnfinishedSnapshot)) this.#begun = this.#ended + 1;
-    else this.#ended = this.#begun;
+    const entries = new Set(this.cluster.members.flatMap(draftEntries));
+    const is_new = !entries.isSubsetOf(this.#entries);
+    this.#entries = entries;
+    if (is_new && this.#begun === this.#ended) void this.#follow();
+  }
+
+  /** Requests statuses only during an audit, so that they add little load. */
+  async #follow(): Promise<void> {
+    const { cluster } = this;
+    this.#begun++;
+    const hasEnded = (all: readonly AgentStatus[]): true | undefined =>
+      !hasUnfinishedSnapshot(cluster, all) || undefined;
+    // The caller's own wait reports a timeout.
+    await cluster.until('the end of an audit', hasEnded).catch(() => undefined);
+    this.#ended = this.#begun;
   }
 
   /** Waits until an audit is in progress, or has passed. `onQuiet` is called periodically before that. */
@@ -109,7 +127,7 @@ export class AuditWatch implements Disposable {
   }
 }
 
-/** The times from the change of a row. Between the two, the node replays the log since its last snapshot. */
+/** The times from the change of a row. Between the two, the node replays the log since its last verified state. */
 export interface RepairTimes {
   readonly detected_ms: number;
   readonly repaired_ms: number;
@@ -142,9 +160,10 @@ export async function timeRepair({ options }: LedgerCluster, machine: Machine): 
     return performance.now() - began_ms;
   };
   const detected_ms = await logged_ms('state-differs');
-  const lastEntry = (code: string): number => loggedEntries(machine, code).at(-1) ?? 0;
-  const replayed_entries = lastEntry('state-differs') - lastEntry('snapshot');
   const repaired_ms = await logged_ms('state-repaired');
+  const differs_at = loggedEntries(machine, 'state-differs').at(-1) ?? 0;
+  const base = loggedEntries(machine, 'snapshot').findLast((entry) => entry < differs_at) ?? 0;
+  const replayed_entries = differs_at - base;
   if (execute('select id from postings where id = 1 and amount >= 0') === undefined) {
     throw new BenchError(`audits: ${node.name} has logged a repair, but its row is still changed`);
   }

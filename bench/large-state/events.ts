@@ -63,11 +63,26 @@ export async function applied(cluster: LedgerCluster): Promise<void> {
   await cluster.until('applications that have the log', (all) => all.every(isApplied) || undefined);
 }
 
-/** Whether a snapshot is being saved or received. Earlier releases do not report all of that in their status. */
-export function hasUnfinishedSnapshot({ node }: Machine): boolean {
+/** The entries of the snapshots that are being saved or received, and of the drafts of audits. */
+export function draftEntries({ node }: Machine): number[] {
   const directory = join(node.directory, 'snapshots');
   const files = existsSync(directory) ? readdirSync(directory) : [];
-  return files.some((file) => file.endsWith('.app') && !files.includes(file.replace(/app$/, 'node')));
+  const drafts = files.filter(
+    (file) => file.endsWith('.app') && !files.includes(file.replace(/app$/, 'node')),
+  );
+  return drafts.map((file) => Number.parseInt(file, 10));
+}
+
+/**
+ * Whether any node is saving or receiving a snapshot or a draft. Earlier releases do not report all of that in their
+ * status. A node may keep the draft of an audit that has ended.
+ */
+export function hasUnfinishedSnapshot({ members }: LedgerCluster, statuses: readonly AgentStatus[]): boolean {
+  const isUnfinished = (machine: Machine, i: number): boolean => {
+    const audited = statuses[i]?.audit?.equal?.entry;
+    return draftEntries(machine).some((entry) => entry !== audited);
+  };
+  return members.some(isUnfinished);
 }
 
 /** Lengthens the log until every node has a snapshot of the whole state. */
@@ -80,7 +95,7 @@ export async function routineSnapshot({
     snapshots?.kept.some(({ bytes }) => bytes > state_bytes / 2) === true;
   // The leader would save its own if the log outran the followers' saves.
   const whenIdle = (all: readonly AgentStatus[]): boolean | undefined =>
-    cluster.members.some(hasUnfinishedSnapshot) ? undefined : all.every(hasSnapshot);
+    hasUnfinishedSnapshot(cluster, all) ? undefined : all.every(hasSnapshot);
   while (!(await cluster.until('the end of a snapshot', whenIdle))) {
     await repeat(client, PADDING, 2 * PADDINGS_PER_MB);
   }

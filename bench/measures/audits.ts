@@ -33,7 +33,7 @@ const SCHEDULE = { min_interval_ms: 10_000, interval_per_cost: 50 };
 /** Each writer's pause under a moderate load, which is then at most 200 writes per second. */
 const MODERATE_PAUSE_MS = 80;
 
-/** Slightly fewer than the entries after which an audit's draft is retained, so that the replay is a long one. */
+/** Slightly fewer than the entries after which an audit's draft becomes a snapshot. */
 const LOG_BEFORE_EDIT = { batches: 100, entries_per_batch: 1_000 };
 
 interface Run {
@@ -197,7 +197,7 @@ async function lengthenReplay(cluster: LedgerCluster): Promise<void> {
   }
 }
 
-/** Each repair ends with a snapshot, so the next one replays only the entries since then. */
+/** Each repair ends with a snapshot, so the log since the last one has a known length. */
 async function measureModerateRepairs(cluster: LedgerCluster, watch: AuditWatch): Promise<RepairTimes[]> {
   const times: RepairTimes[] = [];
   for (const role of [0, 2] as const) {

@@ -23,10 +23,11 @@ import { NOTHING_TO_REWRITE } from '../upgrade/versions.js';
 import { Coordinator, type AuditOutcome } from './coordinator.js';
 import { entryOfDoubt } from './doubt.js';
 import type { Comparison } from './fingerprint-text.js';
-import { Participant } from './participant.js';
+import { Participant, type DraftUse } from './participant.js';
 import { basisOf, peerAudits, storeResult, type AuditParts } from './parts.js';
 import { Repair } from './repair.js';
 import { Sampler, type Sample } from './sampler.js';
+import { SpareDraft } from './spare-draft.js';
 import type { AuditStatus, UncomparedReason } from './status.js';
 
 const POLL_MS = 500;
@@ -48,6 +49,7 @@ export class Audits implements Auditor, SnapshotAudits {
   readonly #coordinator: Coordinator;
   readonly #participant: Participant;
   readonly #repair: Repair;
+  readonly #spare: SpareDraft;
   readonly #waiter: ConditionWaiter;
   verified_to: Entry;
   #cancel: (() => void) | undefined;
@@ -77,14 +79,17 @@ export class Audits implements Auditor, SnapshotAudits {
     this.#waiter = new ConditionWaiter(parts.time.after);
     const sampler = new Sampler(parts);
     this.#sampler = sampler;
+    this.#spare = new SpareDraft(parts);
     this.#repair = new Repair(parts, {
       sampler,
+      shortenReplay: () => this.#retainSpare(),
       verifiedTo: () => this.verified_to,
       hasAllVotes: () => this.#coordinator.has_all_votes,
       onChange: () => this.#onDoubtChange(),
     });
     this.#participant = new Participant(parts, {
       sampler,
+      spare: this.#spare,
       announced: () => this.#announced,
       onDifference: (sample, verdict) => this.#onDifference(sample, verdict),
       onCompared: (comparison, verdict) => this.#onCompared(comparison, verdict),
@@ -188,6 +193,7 @@ export class Audits implements Auditor, SnapshotAudits {
       this.#participant.poll();
       this.#sampler.poll();
       this.#repair.poll();
+      this.#spare.poll();
       this.#storeVerified();
       this.#waiter.poll();
       this.#greetIfChanged();
@@ -237,6 +243,11 @@ export class Audits implements Auditor, SnapshotAudits {
     }
   }
 
+  async #retainSpare(): Promise<void> {
+    const entry = await this.#spare.retain();
+    if (entry !== undefined && entry > this.verified_to) this.verified_to = entry;
+  }
+
   #onDifference(sample: Sample, verdict: AnnouncedAudit | undefined): void {
     const before = this.#repair.doubt;
     this.#repair.onDifference(sample, verdict);
@@ -244,8 +255,7 @@ export class Audits implements Auditor, SnapshotAudits {
     this.#wants_audit = before?.needs_state !== true && this.#repair.doubt?.needs_state === true;
   }
 
-  /** Returns whether the draft becomes a snapshot. */
-  #onCompared(comparison: Comparison, verdict: AnnouncedAudit): boolean {
+  #onCompared(comparison: Comparison, verdict: AnnouncedAudit): DraftUse {
     const { application, snapshots, time } = this.parts;
     const { entry, has_difference } = verdict;
     const is_verified = comparison === 'equal' && verdict.is_verified;
@@ -254,7 +264,7 @@ export class Audits implements Auditor, SnapshotAudits {
     this.#wants_audit = false;
     this.#has_rebuilt_to_save = false;
     this.#has_unequal_bytes = !is_verified && !has_difference && this.#countFingerprints(verdict) >= 2;
-    if (!this.#repair.onCompared(comparison, verdict)) return false;
+    if (!this.#repair.onCompared(comparison, verdict)) return 'none';
     const is_agreed = is_verified || this.#has_unequal_bytes;
     this.#is_proven ||= is_agreed && (application.first_executed ?? entry) < entry;
     const is_retained = this.#retains(verdict, is_verified, was_in_doubt);
@@ -265,7 +275,8 @@ export class Audits implements Auditor, SnapshotAudits {
       this.verified_to = entryOf(Math.max(this.verified_to, has_snapshot ? entry : entry - 1));
       this.#equal = { entry, at_ms: time.now_ms() };
     }
-    return is_retained;
+    if (is_retained) return 'snapshot';
+    return is_verified ? 'spare' : 'none';
   }
 
   #retains(verdict: AnnouncedAudit, is_verified: boolean, was_in_doubt: boolean): boolean {
@@ -391,6 +402,7 @@ export class Audits implements Auditor, SnapshotAudits {
     this.#coordinator.stop();
     this.#waiter.stop();
     await Promise.all([this.#participant.stop(), this.#repair.stop()]);
+    await this.#spare.discard();
     this.#sampler.stop();
   }
 

@@ -1,6 +1,6 @@
 /**
  * A member's part of audits: it saves a draft at the announced entry, reports the fingerprint, and compares it with
- * the reference. The draft then becomes a snapshot, is set aside by `Repair`, or is deleted.
+ * the reference. The draft then becomes a snapshot or the `SpareDraft`, is set aside by `Repair`, or is deleted.
  *
  * Invariants:
  *
@@ -18,6 +18,7 @@ import { SMALL_STATE_BYTES } from '../upgrade/local-app.js';
 import { compare, type Comparison } from './fingerprint-text.js';
 import { basisOf, type AuditParts } from './parts.js';
 import type { Sample, Sampler } from './sampler.js';
+import type { SpareDraft } from './spare-draft.js';
 
 /** A `save` that delays requests for longer is left to the followers. */
 const MAX_PAUSE_MS = 100;
@@ -28,14 +29,17 @@ const MAX_SMALL_PAUSE_MS = 1_000;
 /** The leader decides long before, unless its own part hangs. */
 const VERDICT_TIMEOUT_MS = 3_600_000;
 
+export type DraftUse = 'snapshot' | 'spare' | 'none';
+
 export interface ParticipantOptions {
   readonly sampler: Sampler;
+  readonly spare: SpareDraft;
   /** The audit that the current leader announces. */
   readonly announced: () => AnnouncedAudit | undefined;
   /** Takes over the draft of a sample that is damaged or differs from the reference. */
   readonly onDifference: (sample: Sample, verdict: AnnouncedAudit | undefined) => void;
-  /** Called for any other sample. Returns whether its draft becomes a snapshot. */
-  readonly onCompared: (comparison: Comparison, verdict: AnnouncedAudit) => boolean;
+  /** Called for any other sample. Returns what becomes of its draft. */
+  readonly onCompared: (comparison: Comparison, verdict: AnnouncedAudit) => DraftUse;
   /** Called when a draft has become a snapshot. */
   readonly onRetained: (verdict: AnnouncedAudit) => void;
   /** The application has reported an error instead of saving. */
@@ -159,7 +163,9 @@ export class Participant {
       this.options.onDifference(sample, verdict);
       return;
     }
-    if (!this.options.onCompared(comparison, verdict)) return snapshots.drafts.discard(draft);
+    const use = this.options.onCompared(comparison, verdict);
+    if (use === 'none') return snapshots.drafts.discard(draft);
+    if (use === 'spare') return this.options.spare.keep(draft);
     try {
       await snapshots.drafts.retain(draft, base);
       this.options.onRetained(verdict);

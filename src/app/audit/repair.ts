@@ -46,6 +46,8 @@ const MAX_DETAIL_LENGTH = 200;
 
 export interface RepairOptions {
   readonly sampler: Sampler;
+  /** Provides the newest verified snapshot that this node can have. Never rejects. */
+  readonly shortenReplay: () => Promise<void>;
   /** See `SnapshotAudits.verified_to`. */
   readonly verifiedTo: () => Entry;
   /** See `LeaderView.has_all_votes`. */
@@ -387,6 +389,7 @@ export class Repair {
     await snapshots.drafts.discard(draft);
     this.#preserve = async () => {
       await note.keep({ finding, ...(has_led && { conceded_at: basisOf(state) }) });
+      await this.options.shortenReplay();
       this.#preserve = undefined;
       application.rebuild();
       this.#setFinding(finding);

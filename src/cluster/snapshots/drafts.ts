@@ -29,6 +29,10 @@ export class Drafts {
     return this.scheduler.has_room;
   }
 
+  get is_replay_long(): boolean {
+    return this.scheduler.is_replay_long;
+  }
+
   /** See `SnapshotScheduler.wantsSnapshot`. */
   wantsSnapshot(is_early = false): boolean {
     return this.scheduler.wantsSnapshot(is_early);

@@ -61,6 +61,9 @@ const UNVERIFIED_GROWTH = 4;
 /** The draft of an audit may be retained from this growth on, so that one audit serves all members. */
 const EARLY_GROWTH = 0.5;
 
+/** By default about 8,000 small entries, which even a slow application replays in a few seconds. */
+const SHORT_REPLAY_GROWTH = 1 / 32;
+
 /**
  * A snapshot within a large transaction of a managed program stores and verifies the staged data, all of it
  * again each time, while clients wait. It is therefore postponed until the commit, or until this multiple of
@@ -232,6 +235,11 @@ export class SnapshotScheduler {
   wantsSnapshot(is_early = false): boolean {
     const growth = is_early ? EARLY_GROWTH : this.#delay;
     return this.#growth >= growth || this.#options.now_ms() >= this.#follow_up_ms;
+  }
+
+  /** Whether replaying the log since the last snapshot would delay a repair noticeably. */
+  get is_replay_long(): boolean {
+    return this.#growth > SHORT_REPLAY_GROWTH;
   }
 
   get #awaits_audit(): boolean {

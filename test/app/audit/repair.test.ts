@@ -9,6 +9,7 @@ const DAMAGED_SAMPLE = { draft: { entry: entry(10) }, fingerprint: { text: '' },
 
 const OPTIONS = {
   sampler: {} as Sampler,
+  shortenReplay: () => Promise.resolve(),
   verifiedTo: () => entry(0),
   hasAllVotes: () => true,
   onChange: () => undefined,

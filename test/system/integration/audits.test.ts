@@ -136,6 +136,33 @@ describe('integration: audits', function () {
     }
   });
 
+  it('repairs from the last audit, which was no snapshot, and leaves no draft at a stop', async () => {
+    const all = await audited('--snapshot-log-bytes', '1000000');
+    const { leader, follower } = await all.roles();
+    const client = all.client();
+    const name = 'x'.repeat(10_000);
+    for (let i = 0; i < 10; i++) await client.request(`add ${name}`);
+    const { entry, result } = await audit(all);
+    expect(result).to.equal('equal');
+    await follower.until('the verdict', ({ audit }) => audit?.equal?.entry === entry);
+
+    await client.request('add bob');
+    edit(follower);
+    await audit(all);
+    await follower.until('a repair', ({ audit }) => audit?.repairs === 1);
+    expect(follower.process.log('app-attached').at(-1)?.['msg']).to.match(new RegExp(` entry ${entry}$`));
+    await expectDatabases(all, { ann: 1, bob: 2, [name]: 10 });
+
+    for (let i = 0; i < 10; i++) await client.request(`add ${name}`);
+    expect((await audit(all)).result).to.equal('equal');
+    await leader.process.end('SIGTERM');
+    const files = readdirSync(snapshotsPath(leader.directory));
+    const drafts = files.filter(
+      (file) => file.endsWith('.app') && !files.includes(file.replace(/app$/, 'node')),
+    );
+    expect(drafts).to.deep.equal([]);
+  });
+
   it('repairs an edited follower, and then a zeroed page, without a problem', async () => {
     const all = await audited();
     const { leader, followers } = await all.roles();

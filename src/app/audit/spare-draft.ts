@@ -1,0 +1,60 @@
+/**
+ * Keeps the last verified draft of a small state, so that a repair replays only the log since that audit. The draft
+ * becomes a snapshot only for a repair, because a snapshot per audit would shorten the retained log.
+ *
+ * It is only a shortcut. A restart deletes it, and a repair then begins at the last verified snapshot.
+ */
+import { describeError } from '../../common/errors.js';
+import type { Entry } from '../../core/types/ids.js';
+import { SMALL_STATE_BYTES } from '../upgrade/local-app.js';
+import { basisOf, type AuditParts } from './parts.js';
+import type { AuditDraft } from './sampler.js';
+
+export class SpareDraft {
+  #kept: { readonly draft: AuditDraft; readonly basis: Entry } | undefined;
+
+  constructor(private readonly parts: AuditParts) {}
+
+  /** Takes over a verified draft that does not become a snapshot. */
+  async keep(draft: AuditDraft): Promise<void> {
+    const { state, snapshots } = this.parts;
+    if (draft.bytes > SMALL_STATE_BYTES || !snapshots.drafts.is_replay_long) {
+      return snapshots.drafts.discard(draft);
+    }
+    const discarding = this.discard();
+    this.#kept = { draft, basis: basisOf(state) };
+    await discarding;
+  }
+
+  get #is_useful(): boolean {
+    const { state, snapshots } = this.parts;
+    return this.#kept?.basis === basisOf(state) && this.#kept.draft.entry > snapshots.newest;
+  }
+
+  poll(): void {
+    if (!this.#is_useful) void this.discard();
+  }
+
+  /** Makes the draft a snapshot, and resolves to its entry; undefined if there is none. Never rejects. */
+  async retain(): Promise<Entry | undefined> {
+    const { snapshots, log } = this.parts;
+    this.poll();
+    const draft = this.#kept?.draft;
+    this.#kept = undefined;
+    if (draft === undefined) return undefined;
+    try {
+      await snapshots.drafts.retain(draft);
+    } catch (error) {
+      log('warn', 'snapshot-failed', `cannot save a snapshot: ${describeError(error)}; using an earlier one`);
+      return undefined;
+    }
+    return snapshots.newest === draft.entry ? draft.entry : undefined;
+  }
+
+  /** Never rejects. */
+  async discard(): Promise<void> {
+    const draft = this.#kept?.draft;
+    this.#kept = undefined;
+    if (draft !== undefined) await this.parts.snapshots.drafts.discard(draft);
+  }
+}
