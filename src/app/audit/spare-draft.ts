@@ -43,6 +43,11 @@ export class SpareDraft {
     this.#kept = undefined;
     if (draft === undefined) return undefined;
     try {
+      // A pending save may need entries that an application in doubt no longer receives. Only the rebuild ends it.
+      if (snapshots.drafts.is_busy) {
+        await snapshots.drafts.discard(draft);
+        return undefined;
+      }
       await snapshots.drafts.retain(draft);
     } catch (error) {
       log('warn', 'snapshot-failed', `cannot save a snapshot: ${describeError(error)}; using an earlier one`);
