@@ -154,6 +154,27 @@ async function* partsOf(file: StorageFile, path: string): AsyncGenerator<{ at: n
   }
 }
 
+async function checksum(file: StorageFile, path: string): Promise<{ found: AppFile; has_objects: boolean }> {
+  const parts: number[] = [];
+  let has_objects = false;
+  for await (const { at, bytes } of partsOf(file, path)) {
+    if (bytes.length < Math.min(PART_BYTES, file.size - at)) throw unreadable(path, TRUNCATED);
+    if (at === 0) has_objects = startsWithObjectList(bytes);
+    parts.push(crc32(bytes));
+  }
+  return { found: { app_bytes: file.size, parts }, has_objects };
+}
+
+/** Checksums an application file without flushing it, for a later `faultOfAppFile`. */
+export async function checksumAppFile(storage: Storage, path: string): Promise<AppFile> {
+  const file = await storage.open(path, 'read');
+  try {
+    return (await checksum(file, path)).found;
+  } finally {
+    await file.close();
+  }
+}
+
 /**
  * Checksums the application file and flushes it, since the application need not have. `describe` writes the
  * checksums concurrently, so that the disk can combine the two flushes.
@@ -165,14 +186,7 @@ export async function sealAppFile(
 ): Promise<AppFile> {
   const file = await storage.open(path, 'write');
   try {
-    const parts: number[] = [];
-    let has_objects = false;
-    for await (const { at, bytes } of partsOf(file, path)) {
-      if (bytes.length < Math.min(PART_BYTES, file.size - at)) throw unreadable(path, TRUNCATED);
-      if (at === 0) has_objects = startsWithObjectList(bytes);
-      parts.push(crc32(bytes));
-    }
-    const found = { app_bytes: file.size, parts };
+    const { found, has_objects } = await checksum(file, path);
     await allOf([file.sync(), describe(found, has_objects)]);
     return found;
   } finally {

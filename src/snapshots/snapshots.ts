@@ -7,6 +7,7 @@ import { removeIfExists } from '../journal/segment.js';
 import { unreadable, type Storage } from '../journal/storage.js';
 import {
   appPath,
+  checksumAppFile,
   entryOfName,
   faultOfAppFile,
   listSnapshotFiles,
@@ -23,7 +24,7 @@ import { IncomingSnapshot } from './incoming-snapshot.js';
 import { OutgoingSnapshot } from './outgoing-snapshot.js';
 import { objectName, objectsNamed, type SnapshotObject } from './objects.js';
 import { SnapshotObjects, type ObjectFetch } from './snapshot-objects.js';
-import type { Contents, ObjectTotals } from './text.js';
+import type { AppFile, Contents, ObjectTotals } from './text.js';
 
 /**
  * Snapshots to keep. If the newest is damaged, the node replays from the previous one instead of being lost.
@@ -426,6 +427,17 @@ export class Snapshots {
     const file = await this.options.storage.open(app_file, 'read');
     await file.close();
     return file.size;
+  }
+
+  /** The present checksums of a draft's file. */
+  checksumsOf({ app_file }: Draft): Promise<AppFile> {
+    return checksumAppFile(this.options.storage, app_file);
+  }
+
+  /** Rejects if a draft's file no longer has these checksums. */
+  async requireUnchanged({ app_file }: Draft, checksums: AppFile): Promise<void> {
+    const fault = await faultOfAppFile(this.options.storage, app_file, checksums);
+    if (fault !== undefined) throw new Error(`${app_file} has changed since it was saved: ${fault}`);
   }
 
   /** Completes a snapshot after the application has written its state. It is durable when this resolves. */

@@ -3,26 +3,32 @@
  * becomes a snapshot only for a repair, because a snapshot per audit would shorten the retained log.
  *
  * It is only a shortcut. A restart deletes it, and a repair then begins at the last verified snapshot.
+ *
+ * Invariant: the file becomes a snapshot only with the checksums that it had at its audit, which may be long ago.
  */
 import { describeError } from '../../common/errors.js';
 import type { Entry } from '../../core/types/ids.js';
+import type { AppFile } from '../../snapshots/text.js';
 import { SMALL_STATE_BYTES } from '../upgrade/local-app.js';
 import { basisOf, type AuditParts } from './parts.js';
 import type { AuditDraft } from './sampler.js';
 
 export class SpareDraft {
-  #kept: { readonly draft: AuditDraft; readonly basis: Entry } | undefined;
+  #kept: { readonly draft: AuditDraft; readonly basis: Entry; readonly checksums: AppFile } | undefined;
 
   constructor(private readonly parts: AuditParts) {}
 
-  /** Takes over a verified draft that does not become a snapshot. */
+  /** Takes over a verified draft that does not become a snapshot. Never rejects. */
   async keep(draft: AuditDraft): Promise<void> {
     const { state, snapshots } = this.parts;
     if (draft.bytes > SMALL_STATE_BYTES || !snapshots.drafts.is_replay_long) {
       return snapshots.drafts.discard(draft);
     }
+    const basis = basisOf(state);
+    const checksums = await snapshots.drafts.checksumsOf(draft).catch(() => undefined);
+    if (checksums === undefined) return snapshots.drafts.discard(draft);
     const discarding = this.discard();
-    this.#kept = { draft, basis: basisOf(state) };
+    this.#kept = { draft, basis, checksums };
     await discarding;
   }
 
@@ -39,10 +45,11 @@ export class SpareDraft {
   async retain(): Promise<Entry | undefined> {
     const { snapshots, log } = this.parts;
     this.poll();
-    const draft = this.#kept?.draft;
+    if (this.#kept === undefined) return undefined;
+    const { draft, checksums } = this.#kept;
     this.#kept = undefined;
-    if (draft === undefined) return undefined;
     try {
+      await snapshots.drafts.requireUnchanged(draft, checksums);
       // A pending save may need entries that an application in doubt no longer receives. Only the rebuild ends it.
       if (snapshots.drafts.is_busy) {
         await snapshots.drafts.discard(draft);
@@ -51,6 +58,7 @@ export class SpareDraft {
       await snapshots.drafts.retain(draft);
     } catch (error) {
       log('warn', 'snapshot-failed', `cannot save a snapshot: ${describeError(error)}; using an earlier one`);
+      await snapshots.drafts.discard(draft);
       return undefined;
     }
     return snapshots.newest === draft.entry ? draft.entry : undefined;

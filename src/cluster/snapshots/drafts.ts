@@ -4,6 +4,7 @@ import type { Entry } from '../../core/types/ids.js';
 import type { Snapshot } from '../../core/types/snapshot.js';
 import type { SaveResult } from '../../snapshots/save-result.js';
 import type { Draft, Snapshots } from '../../snapshots/snapshots.js';
+import type { AppFile } from '../../snapshots/text.js';
 import type { SnapshotScheduler } from './snapshot-scheduler.js';
 
 /** A file that the application has saved for an audit. It is deleted at the next start, unless it is retained. */
@@ -66,6 +67,16 @@ export class Drafts {
         throw error;
       }
     });
+  }
+
+  /** See `Snapshots.checksumsOf`. */
+  checksumsOf(draft: Draft): Promise<AppFile> {
+    return this.snapshots.checksumsOf(draft);
+  }
+
+  /** See `Snapshots.requireUnchanged`. */
+  requireUnchanged(draft: Draft, checksums: AppFile): Promise<void> {
+    return this.snapshots.requireUnchanged(draft, checksums);
   }
 
   /** See `SnapshotScheduler.retain`. After a failure, the draft is gone. */

@@ -34,6 +34,15 @@ function execute(node: TestNode, sql: string): void {
 
 const edit = (node: TestNode): void => execute(node, "update balances set amount = 900 where name = 'ann'");
 
+function draftsOf(node: TestNode): string[] {
+  const directory = snapshotsPath(node.directory);
+  const files = readdirSync(directory);
+  const drafts = files.filter(
+    (file) => file.endsWith('.app') && !files.includes(file.replace(/app$/, 'node')),
+  );
+  return drafts.map((file) => join(directory, file));
+}
+
 async function viewAt(node: TestNode): Promise<ClusterView> {
   return (await node.get('/cluster')).body as unknown as ClusterView;
 }
@@ -156,11 +165,32 @@ describe('integration: audits', function () {
     for (let i = 0; i < 10; i++) await client.request(`add ${name}`);
     expect((await audit(all)).result).to.equal('equal');
     await leader.process.end('SIGTERM');
-    const files = readdirSync(snapshotsPath(leader.directory));
-    const drafts = files.filter(
-      (file) => file.endsWith('.app') && !files.includes(file.replace(/app$/, 'node')),
-    );
-    expect(drafts).to.deep.equal([]);
+    expect(draftsOf(leader)).to.deep.equal([]);
+  });
+
+  it('repairs from a snapshot if the draft of the last audit has changed since', async () => {
+    const all = await audited('--snapshot-log-bytes', '1000000');
+    const { leader, follower } = await all.roles();
+    const client = all.client();
+    const name = 'x'.repeat(10_000);
+    for (let i = 0; i < 10; i++) await client.request(`add ${name}`);
+    const { entry } = await audit(all);
+    await leader.until('the verdict', ({ audit }) => audit?.equal?.entry === entry);
+    await follower.kill();
+
+    const draft = await eventually('one draft', () => {
+      const drafts = draftsOf(leader);
+      return drafts.length === 1 ? drafts[0] : undefined;
+    });
+    {
+      using database = new DatabaseSync(draft);
+      database.exec("update balances set amount = 700 where name = 'bob'");
+    }
+    edit(leader);
+    await audit(all);
+    await leader.until('a repair', ({ audit }) => audit?.repairs === 1);
+    await follower.start();
+    await expectDatabases(all, { ann: 1, bob: 1, [name]: 10 });
   });
 
   it('repairs an edited follower, and then a zeroed page, without a problem', async () => {
