@@ -92,13 +92,19 @@ function isSameResult(one: Doubt, other: Doubt | undefined): boolean {
   return other?.stage === 'reproduced' && other.end === one.end && other.result === one.result;
 }
 
-/** The result that a majority, or every other member, has reproduced against the leader. */
+/**
+ * The latest result that a majority, or every other member, has reproduced against the leader. Members that have
+ * differed in separate audits cannot compare their results, so each supports the other's challenge.
+ */
 function challengeOf({ peers, quorum, checked_to }: LeaderView): Doubt | undefined {
-  const doubts = peers.flatMap(({ doubt }) => doubt ?? []);
+  const doubts = peers
+    .flatMap(({ doubt }) => doubt ?? [])
+    .filter(({ stage, end }) => stage === 'reproduced' && end > checked_to)
+    .sort((a, b) => b.end - a.end);
   return doubts.find((doubt) => {
-    if (doubt.stage !== 'reproduced' || !doubt.may_challenge || doubt.end <= checked_to) return false;
-    const alike = doubts.filter((other) => isSameResult(doubt, other));
-    return alike.length >= quorum || alike.length === peers.length;
+    if (!doubt.may_challenge) return false;
+    const support = doubts.filter(({ end, result }) => end !== doubt.end || result === doubt.result);
+    return support.length >= quorum || support.length === peers.length;
   });
 }
 

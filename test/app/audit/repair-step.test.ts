@@ -53,6 +53,21 @@ function stepOf(view: Partial<RepairView>): string {
 }
 
 describe('the next step of a repair', () => {
+  it('rebuilds the leader to the later entry if its followers have differed in separate audits', () => {
+    const later = { ...REPRODUCED, end: entry(20), result: 'later' };
+    const view = {
+      finding: undefined,
+      doubt: undefined,
+      is_as_adopted: false,
+      basis: entry(1),
+      offer: entry(0),
+    };
+    const step = nextRepairStep({ ...view, leader: leaderWith([REPRODUCED, later]) });
+    expect(step).to.deep.equal({ type: 'concede', challenge: later });
+    // An audit has verified the leader against the first follower.
+    expect(stepOf({ leader: leaderWith([REPRODUCED, later], { checked_to: entry(10) }) })).to.equal('wait');
+  });
+
   it('rebuilds the leader if all its followers have reproduced one result', () => {
     expect(stepOf({ leader: leaderWith([REPRODUCED, REPRODUCED]) })).to.equal('concede');
     expect(stepOf({ leader: leaderWith([REPRODUCED]) })).to.equal('concede');
