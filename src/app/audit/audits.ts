@@ -445,6 +445,10 @@ export class Audits implements Auditor, SnapshotAudits {
 
   /* --- SnapshotAudits ----------------------------------------------------------------------------------- */
 
+  get may_rebuild(): boolean {
+    return this.#repair.may_rebuild;
+  }
+
   get is_suspect(): boolean {
     return this.#repair.is_suspect;
   }

@@ -207,6 +207,11 @@ export class Repair {
     return this.#has_led && isContested(this.#contest);
   }
 
+  /** See `SnapshotAudits.may_rebuild`. */
+  get may_rebuild(): boolean {
+    return this.doubt?.stage === 'rebuilding' || this.#replay !== undefined || isContested(this.#contest);
+  }
+
   get #leader_view(): LeaderView | undefined {
     const { state, application, isUpgrading } = this.parts;
     const { term } = state.proposer;

@@ -13,6 +13,8 @@ export interface SnapshotAudits {
   readonly verified_to: Entry;
   /** Whether the application's state has differed or is contested, so that its unverified snapshots may be wrong too. */
   readonly is_suspect: boolean;
+  /** Whether a rebuild is in progress, or may follow from another member's. */
+  readonly may_rebuild: boolean;
   /** Resolves to the reason if a saved file is a damaged database. */
   damageOf(file: string): Promise<string | undefined>;
   /** Requests an audit, whose draft becomes a snapshot if `retains`. Resolves when it has ended or is overdue. */
@@ -24,6 +26,7 @@ export const NO_AUDITS: SnapshotAudits = {
   takes_part: false,
   verified_to: entryOf(0),
   is_suspect: false,
+  may_rebuild: false,
   damageOf: () => Promise.resolve(undefined),
   verify: () => Promise.resolve(),
 };

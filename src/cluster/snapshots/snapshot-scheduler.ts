@@ -54,7 +54,7 @@ const LEADER_GROWTH = 2;
 
 /**
  * While audits are possible, a node saves an unverified snapshot only at this multiple of the threshold. It also
- * bounds the log that is retained for the last verified snapshot.
+ * bounds the log that is retained for the last verified snapshot, unless a repair may need that.
  */
 const UNVERIFIED_GROWTH = 4;
 
@@ -222,7 +222,7 @@ export class SnapshotScheduler {
   get #rebuild_base(): Entry | undefined {
     const { state, snapshots } = this.#options;
     const entry = newestVerified(snapshots.usable, this.#audits, state.learner)?.entry;
-    if (entry === undefined) return undefined;
+    if (entry === undefined || this.#audits.may_rebuild) return entry;
     return this.#compactor.bytesSince(entry) <= UNVERIFIED_GROWTH * this.#threshold_bytes ? entry : undefined;
   }
 

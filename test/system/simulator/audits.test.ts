@@ -30,6 +30,18 @@ function laggingMember(): Plan {
   return { ...plan, duration_ms: 40_000, snapshots: { log_bytes: 5_000, state_bytes: 100, failures: 0 } };
 }
 
+/** A follower misses the audit that finds the leader's edit, and returns while the other follower rebuilds. */
+function separateAudits(down_ms: number, log_bytes: number): Plan {
+  const lead = { kind: 'hand-over', node: 'leader', to: 0, at_ms: 1_000 } as const;
+  const down = { kind: 'crash', node: 2, effects: 0, power: false, down_ms, at_ms: EDIT_MS - 500 } as const;
+  const plan = auditPlan(1, 3, { edits: [{ nodes: 'leader', kind: 'edited', at_ms: EDIT_MS }] }, [
+    lead,
+    down,
+  ]);
+  const snapshots = { log_bytes, state_bytes: 100, failures: 0, load_ms: 4_000 };
+  return { ...plan, duration_ms: 45_000, snapshots };
+}
+
 /** Node 1 leads first, and adopts the state of its successor. It is then the first to receive the fix. */
 function fixAfterFailover(): Plan {
   const crash = {
@@ -61,6 +73,8 @@ const PLANS = {
     30_000,
   ),
   'an edit beside a lagging member': laggingMember(),
+  'an edit on the leader that its followers find in separate audits': separateAudits(7_000, 20_000),
+  'an edit on the leader and much further log before its rebuild': separateAudits(4_000, 5_000),
   'files that are saved in a random order': auditPlan(1, 3, { edits: [], has_unordered_files: true }),
 };
 
