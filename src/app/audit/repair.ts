@@ -79,6 +79,8 @@ export class Repair {
   /** The challenge of a response that this leader is replaying, and the process that it has replaced. */
   #replay: { readonly end: Entry; readonly replaced_run: number } | undefined;
   #checked: CheckedState;
+  /** `#checked` at the last contest, or at the start, which a contest may have preceded. */
+  #contested_after: CheckedState | undefined;
   /** A run whose files have been replaced, so that a rebuild would run other code. */
   #irreplaceable_run: number | undefined;
   /** See `DoubtInputs`. */
@@ -93,6 +95,7 @@ export class Repair {
   ) {
     this.#finding = parts.note.finding;
     this.#checked = { entry: parts.note.verified_to };
+    this.#contested_after = this.#checked;
   }
 
   /** The finding concerns the active version, so a standby ignores it. */
@@ -209,7 +212,20 @@ export class Repair {
 
   /** See `SnapshotAudits.may_rebuild`. */
   get may_rebuild(): boolean {
-    return this.doubt?.stage === 'rebuilding' || this.#replay !== undefined || isContested(this.#contest);
+    return this.doubt?.stage === 'rebuilding' || this.#replay !== undefined || this.#may_be_contested;
+  }
+
+  get #may_be_contested(): boolean {
+    return this.#contested_after === this.#checked || isContested(this.#contest);
+  }
+
+  /** An absent member may still contest this state, so only a later check or the reports of all end a contest. */
+  #followContest(): void {
+    const { state, peers } = this.parts;
+    const isPresent = (voter: AgentIndex): boolean =>
+      voter === state.config.self || peers.peerState(voter).is_present;
+    if (isContested(this.#contest)) this.#contested_after = this.#checked;
+    else if (state.learner.membership.voters.every(isPresent)) this.#contested_after = undefined;
   }
 
   get #leader_view(): LeaderView | undefined {
@@ -330,6 +346,7 @@ export class Repair {
     const is_serving = this.#leads && application.is_everywhere && runsActiveVersion(state);
     if (is_serving && !this.#has_led) storeResult(this.parts, { led_at: basisOf(state) });
     this.#checkReplay();
+    this.#followContest();
     const step = nextRepairStep({
       finding: this.#finding,
       doubt: this.doubt,

@@ -5,7 +5,7 @@ import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 import { auditPlan, generateAuditPlan, withDeployment } from './generate-audits.js';
 import type { Counters } from './report/counters.js';
 import { simulate } from './simulation.js';
-import type { Plan, StateEdit } from './world/plan.js';
+import type { Plan, StateEdit, TimedAction } from './world/plan.js';
 
 const SEEDS = 300;
 
@@ -31,12 +31,13 @@ function laggingMember(): Plan {
 }
 
 /** A follower misses the audit that finds the leader's edit, and returns while the other follower rebuilds. */
-function separateAudits(down_ms: number, log_bytes: number): Plan {
+function separateAudits(down_ms: number, log_bytes: number, ...actions: TimedAction[]): Plan {
   const lead = { kind: 'hand-over', node: 'leader', to: 0, at_ms: 1_000 } as const;
   const down = { kind: 'crash', node: 2, effects: 0, power: false, down_ms, at_ms: EDIT_MS - 500 } as const;
   const plan = auditPlan(1, 3, { edits: [{ nodes: 'leader', kind: 'edited', at_ms: EDIT_MS }] }, [
     lead,
     down,
+    ...actions,
   ]);
   const snapshots = { log_bytes, state_bytes: 100, failures: 0, load_ms: 4_000 };
   return { ...plan, duration_ms: 45_000, snapshots };
@@ -75,6 +76,14 @@ const PLANS = {
   'an edit beside a lagging member': laggingMember(),
   'an edit on the leader that its followers find in separate audits': separateAudits(7_000, 20_000),
   'an edit on the leader and much further log before its rebuild': separateAudits(4_000, 5_000),
+  'the same with a restart of the leader': separateAudits(4_000, 5_000, {
+    kind: 'crash',
+    node: 0,
+    effects: 0,
+    power: false,
+    down_ms: 1_500,
+    at_ms: 20_500,
+  }),
   'files that are saved in a random order': auditPlan(1, 3, { edits: [], has_unordered_files: true }),
 };
 
