@@ -10,13 +10,15 @@
  *   gives the response that another member gives.
  */
 import type { AgentIndex, Entry } from '../../core/types/ids.js';
-import type { Doubt } from '../../core/types/message.js';
+import type { AuditPart, Doubt } from '../../core/types/message.js';
 import type { Finding } from '../../journal/application-metadata.js';
 import { compare, DAMAGED } from './fingerprint-text.js';
 
 /** Another reachable member whose application could be compared, or is in doubt. */
 export interface RepairPeer {
   readonly doubt: Doubt | undefined;
+  /** Its part in the last audit. */
+  readonly part?: AuditPart | undefined;
 }
 
 /** What a node knows as the leader. */
@@ -94,16 +96,19 @@ function isSameResult(one: Doubt, other: Doubt | undefined): boolean {
 
 /**
  * The latest result that a majority, or every other member, has reproduced against the leader. Members that have
- * differed in separate audits cannot compare their results, so each supports the other's challenge.
+ * differed in separate audits have results of different entries, so their latest audit must show that they agree.
  */
 function challengeOf({ peers, quorum, checked_to }: LeaderView): Doubt | undefined {
   const doubts = peers
     .flatMap(({ doubt }) => doubt ?? [])
     .filter(({ stage, end }) => stage === 'reproduced' && end > checked_to)
     .sort((a, b) => b.end - a.end);
+  const partOf = (doubt: Doubt): AuditPart | undefined => peers.find((peer) => peer.doubt === doubt)?.part;
   return doubts.find((doubt) => {
     if (!doubt.may_challenge) return false;
-    const support = doubts.filter(({ end, result }) => end !== doubt.end || result === doubt.result);
+    const support = doubts.filter((other) =>
+      other.end === doubt.end ? other.result === doubt.result : haveAgreed(partOf(doubt), partOf(other)),
+    );
     return support.length >= quorum || support.length === peers.length;
   });
 }
@@ -142,4 +147,10 @@ export function judgeRebuild(finding: Finding, rebuilt: string): RebuildOutcome 
   if (result === DAMAGED) return rebuilt === DAMAGED || rebuilt === '' ? 'unexplained' : 'repaired';
   if (compare(rebuilt, result) !== 'equal') return 'unexplained';
   return is_challenged ? 'confirmed' : 'reproduced';
+}
+
+/** Whether two members had equal states in the same audit. */
+function haveAgreed(one: AuditPart | undefined, other: AuditPart | undefined): boolean {
+  if (one === undefined || one.id !== other?.id) return false;
+  return compare(one.fingerprint, other.fingerprint) === 'equal';
 }

@@ -198,7 +198,7 @@ export class Repair {
   get #contest(): Contest {
     const peers = peerAudits(this.parts).filter(({ is_able, doubt }) => is_able || doubt !== undefined);
     return {
-      peers: peers.map(({ doubt }) => ({ doubt })),
+      peers: peers.map(({ doubt, part }) => ({ doubt, part })),
       checked_to: entryOf(Math.max(this.#checked.entry, basisOf(this.parts.state))),
       has_all_votes: this.options.hasAllVotes(),
     };

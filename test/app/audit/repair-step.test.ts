@@ -7,7 +7,7 @@ import {
   type RepairView,
 } from '../../../src/app/audit/repair-step.js';
 import { agentIndex, entry } from '../../../src/core/types/ids.js';
-import type { Doubt } from '../../../src/core/types/message.js';
+import type { AuditPart, Doubt } from '../../../src/core/types/message.js';
 import type { Finding } from '../../../src/journal/application-metadata.js';
 
 const FINDING: Finding = {
@@ -53,19 +53,30 @@ function stepOf(view: Partial<RepairView>): string {
 }
 
 describe('the next step of a repair', () => {
-  it('rebuilds the leader to the later entry if its followers have differed in separate audits', () => {
+  describe('if the followers have differed in separate audits', () => {
     const later = { ...REPRODUCED, end: entry(20), result: 'later' };
-    const view = {
-      finding: undefined,
-      doubt: undefined,
-      is_as_adopted: false,
-      basis: entry(1),
-      offer: entry(0),
+    const part = { id: 'a', is_pending: false, fingerprint: 'sqlite:same:', cost_ms: 1, is_slow: false };
+    const leaderAfter = (other: Partial<AuditPart>, more: Partial<LeaderView> = {}): LeaderView => {
+      const peers = [
+        { doubt: REPRODUCED, part },
+        { doubt: later, part: { ...part, ...other } },
+      ];
+      return leaderWith([], { peers, ...more });
     };
-    const step = nextRepairStep({ ...view, leader: leaderWith([REPRODUCED, later]) });
-    expect(step).to.deep.equal({ type: 'concede', challenge: later });
-    // An audit has verified the leader against the first follower.
-    expect(stepOf({ leader: leaderWith([REPRODUCED, later], { checked_to: entry(10) }) })).to.equal('wait');
+
+    it('rebuilds the leader to the later entry once they have agreed in one audit', () => {
+      const sound = { finding: undefined, doubt: undefined, is_as_adopted: false };
+      const step = nextRepairStep({ ...sound, basis: entry(1), offer: entry(0), leader: leaderAfter({}) });
+      expect(step).to.deep.equal({ type: 'concede', challenge: later });
+    });
+
+    for (const [title, leader] of Object.entries({
+      'they differ from each other': leaderAfter({ fingerprint: 'sqlite:third:' }),
+      'they have had no audit in common': leaderAfter({ id: 'b' }),
+      'its state was verified against the first': leaderAfter({}, { checked_to: entry(10) }),
+    })) {
+      it(`leaves the leader alone if ${title}`, () => expect(stepOf({ leader })).to.equal('wait'));
+    }
   });
 
   it('rebuilds the leader if all its followers have reproduced one result', () => {

@@ -65,7 +65,12 @@ describe('Repair', () => {
       const added = Promise.withResolvers<{ kind: string }>();
       const repair = new Repair(
         {
-          state: { proposer, learner: { skips, active_version, membership }, clients: { answers: {} } },
+          state: {
+            config: { self: 0 },
+            proposer,
+            learner: { skips, active_version, membership },
+            clients: { answers: {} },
+          },
           application: { is_everywhere: true, answers: {}, reassess: () => 0, rebuild: () => 0 },
           snapshots: {
             drafts: { discard: () => undefined },
