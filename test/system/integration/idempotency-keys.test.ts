@@ -69,7 +69,8 @@ describe('integration: idempotency keys', function () {
     );
     expect(first!.json).to.include({ value: '2', idempotency_key: key });
     expect(copies).to.eql([first, first, first]);
-    expect(await formatOf(leader)).to.equal(KEYS_FORMAT);
+    // The followers alone are a majority, so the response can precede the leader's own write.
+    await eventually('the format', async () => (await formatOf(leader)) === KEYS_FORMAT || undefined);
 
     const contested = randomUUID();
     const rivals = await Promise.all([one, one, other].map((node, i) => post(node, `rival ${i}`, contested)));
