@@ -17,7 +17,7 @@ import type { Time } from '../../common/time.js';
 export type MemberPeers = HandoverOptions['peers'] &
   MembershipChangesOptions['peers'] &
   Pick<Peers, 'command' | 'follow' | 'hosts' | 'foreign_nodes' | 'version' | 'standby' | 'keeps'> &
-  Pick<Peers, 'unanswered' | 'broken_links' | 'slow_members' | 'delayed_members'>;
+  Pick<Peers, 'unanswered' | 'broken_links' | 'slow_members' | 'delayed_members' | 'lastSeenAt'>;
 
 export interface MembersOptions {
   readonly state: AgentState;
@@ -69,7 +69,7 @@ export class Members {
     });
     this.#members_json = JSON.stringify(state.learner.membership.members);
     this.#addresses = newAddresses(state.learner.membership, state.config.agents);
-    this.#address_changes = new PendingAddressChanges(state.config.self, state.learner.membership, now_ms);
+    this.#address_changes = new PendingAddressChanges(state.config.self, state.learner.membership, peers);
     this.changes = new MembershipChanges({
       state,
       journal,
@@ -90,7 +90,7 @@ export class Members {
     const { in_progress, blocked_by } = this.changes;
     const change =
       in_progress === undefined
-        ? (this.changes.pending_election ?? this.changes.pending_voters ?? this.#address_changes.poll(peers))
+        ? (this.changes.pending_election ?? this.changes.pending_voters ?? this.#address_changes.poll())
         : { in_progress, blocked_by };
     const { foreign_nodes, version, standby, keeps, unanswered } = peers;
     const around: MemberListExtras = {

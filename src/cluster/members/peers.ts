@@ -229,7 +229,7 @@ export class Peers {
       peerState: () => this.#ownState(),
       greet: (to, greeting) => socket.greet(to, greeting),
       keep: (kept) => writeMemberMetadata(directory, agents, kept),
-      lastSeenAt: (peer) => this.#last_received.get(peer)?.at_ms,
+      lastSeenAt: (peer) => this.lastSeenAt(peer),
       onBeat: () => this.#onBeat(),
       after: atNextTick,
       now_ms: clock.now_ms,
@@ -729,6 +729,11 @@ export class Peers {
   /** Drops the message if the peer is rejected or has not recorded this incarnation yet. */
   send(to: AgentIndex, message: PeerMessage, alone: boolean): void {
     if (this.#greetings.mayAddress(to)) this.#options.socket.send(to, message, alone);
+  }
+
+  /** When the last message of this peer arrived, by the monotonic clock. */
+  lastSeenAt(peer: AgentIndex): number | undefined {
+    return this.#last_received.get(peer)?.at_ms;
   }
 
   lastSeen(peer: AgentIndex): { readonly message: string; readonly ms_ago: number } | undefined {

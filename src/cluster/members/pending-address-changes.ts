@@ -9,35 +9,35 @@ import type { Peers } from './peers.js';
  */
 export class PendingAddressChanges {
   readonly #self: AgentIndex;
-  readonly #now_ms: () => number;
+  readonly #peers: Pick<Peers, 'lastSeenAt'>;
   #membership: Membership;
-  /** Time of the address change, by member ID. */
-  readonly #since_ms = new Map<MemberId, number>();
+  /** When the last message before the address change arrived, by member ID. */
+  readonly #seen_ms = new Map<MemberId, number | undefined>();
 
-  constructor(self: AgentIndex, membership: Membership, now_ms: () => number) {
+  constructor(self: AgentIndex, membership: Membership, peers: Pick<Peers, 'lastSeenAt'>) {
     this.#self = self;
     this.#membership = membership;
-    this.#now_ms = now_ms;
+    this.#peers = peers;
   }
 
   /** Call after each membership change. */
   follow(membership: Membership): void {
     for (const { id, address, role } of membership.members) {
       const before = memberAt(this.#membership, agentOfId(id));
-      if (role === 'gone' || agentOfId(id) === this.#self) this.#since_ms.delete(id);
+      if (role === 'gone' || agentOfId(id) === this.#self) this.#seen_ms.delete(id);
       else if (before !== undefined && !sameAddress(before.address, address)) {
-        this.#since_ms.set(id, this.#now_ms());
+        this.#seen_ms.set(id, this.#peers.lastSeenAt(agentOfId(id)));
       }
     }
     this.#membership = membership;
   }
 
   /** Describes the first pending address change, if any, as a membership change in progress. */
-  poll(peers: Pick<Peers, 'peerState'>): Pick<MemberListExtras, 'in_progress' | 'blocked_by'> {
-    for (const [id, since_ms] of this.#since_ms) {
+  poll(): Pick<MemberListExtras, 'in_progress' | 'blocked_by'> {
+    for (const [id, seen_ms] of this.#seen_ms) {
       const member = memberAt(this.#membership, agentOfId(id));
-      const { idle_ms = Infinity } = peers.peerState(agentOfId(id));
-      if (member === undefined || idle_ms < this.#now_ms() - since_ms) this.#since_ms.delete(id);
+      const has_responded = this.#peers.lastSeenAt(agentOfId(id)) !== seen_ms;
+      if (member === undefined || has_responded) this.#seen_ms.delete(id);
       else {
         return {
           in_progress: `member ${id} is moving to ${formatAddress(member.address)}`,

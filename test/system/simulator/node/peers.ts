@@ -82,6 +82,10 @@ export class SimulatedPeers implements MemberPeers, Pick<Peers, 'isConnected' | 
     return { ...reported, heard, refusal: undefined, is_present, idle_ms, behind, lag_ms };
   }
 
+  lastSeenAt(peer: AgentIndex): number | undefined {
+    return this.#greetings.get(peer)?.at_ms;
+  }
+
   isConnected(peer: AgentIndex): boolean {
     return this.peerState(peer).is_present;
   }
