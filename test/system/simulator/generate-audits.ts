@@ -68,7 +68,25 @@ export function generateAuditPlan(seed: number): Plan {
     return { kind: 'crash', node, effects: 0, power: random.chance(0.5), ...times };
   });
   const snapshots = { log_bytes: random.pick([1e9, 20_000, 5_000]), state_bytes: 100, failures: 0 };
-  return generateDeployment({ ...auditPlan(seed, nodes, audits, crashes), snapshots });
+  const actions = [...crashes, ...generateCrashesBeside(seed, nodes, edits)];
+  return generateDeployment({ ...auditPlan(seed, nodes, audits, actions), snapshots });
+}
+
+/**
+ * Crashes nodes around the edits of most seeds, so that members miss an audit or restart during a repair. Crashes
+ * in quick succession may cost the leader its majority.
+ */
+function generateCrashesBeside(seed: number, nodes: number, edits: readonly StateEdit[]): TimedAction[] {
+  const random = new Random(seed, 'crashes beside edits');
+  if (seed % 5 >= 3) return [];
+  return edits.flatMap((edit) => {
+    const window_ms = random.pick([1_000, 12_000]);
+    return Array.from({ length: random.integer(1, 3) }, (): TimedAction => {
+      const at_ms = edit.at_ms + random.between(-500, window_ms);
+      const times = { down_ms: random.spread(300, 8_000), at_ms };
+      return { kind: 'crash', node: random.below(nodes), effects: 0, power: random.chance(0.5), ...times };
+    });
+  });
 }
 
 /** May append a new version, which follows the last repair or, with nondeterminism, a failover. */

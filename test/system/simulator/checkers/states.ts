@@ -13,8 +13,8 @@ import type { World } from '../world/world.js';
 /** Ends each write response of an application whose edited row shows in its responses. Clients receive it without. */
 export const WRONG_RESPONSE = ' (wrong)';
 
-/** An edit causes a rebuild on its node, on each follower of a wrong leader, and again after a kill. */
-const MAX_FINDINGS_PER_EDIT = 6;
+/** Each follower of a wrong leader reports before and after its rebuild, and again after a kill. */
+const MAX_FINDINGS_PER_EDIT_AND_NODE = 3;
 
 const FINGERPRINT_MS = 30;
 
@@ -122,7 +122,7 @@ export class StateChecker {
     const has_cause = this.#has_cause || versions?.tokens?.corruption !== undefined;
     mustHold(has_cause, '23 false alarm', () => `node ${node} reports a difference between correct states`);
     if (this.#editOf(node) !== undefined) this.#condemned.set(node, this.nodes[node]!.incarnation);
-    const limit = MAX_FINDINGS_PER_EDIT * (audits?.edits.length ?? Infinity);
+    const limit = MAX_FINDINGS_PER_EDIT_AND_NODE * this.nodes.length * (audits?.edits.length ?? Infinity);
     const is_bounded = audits?.random_one_of !== undefined || ++this.#findings <= limit;
     mustHold(is_bounded, '23 repair', () => `node ${node} is repaired again and again`);
   }
