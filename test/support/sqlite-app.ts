@@ -4,9 +4,11 @@
  *     add NAME      adds 1 to a balance, and returns it
  *     touch NAME    the same, but returns "ok"
  *     random NAME   stores a random balance, and returns "ok"
+ *     local NAME    stores a balance that depends on the node, and returns "ok"
  */
 import { randomInt } from 'node:crypto';
 import { backup, DatabaseSync } from 'node:sqlite';
+import { crc32 } from 'node:zlib';
 import { runApp } from '../../clients/typescript/app.js';
 
 const FILE = process.argv[2] ?? 'app.db';
@@ -18,7 +20,7 @@ db.exec(`pragma journal_mode = wal; pragma synchronous = off;
 
 function handle(value: string): string {
   const [command, name = ''] = value.split(' ');
-  const amount = command === 'random' ? randomInt(2 ** 40) : 1;
+  const amount = { random: randomInt(2 ** 40), local: crc32(FILE) }[command ?? ''] ?? 1;
   const sql =
     'insert into balances values (?1, ?2) on conflict do update set amount = amount + ?2 returning amount';
   const [row] = db.prepare(sql).all(name, amount);

@@ -18,7 +18,11 @@ export const AUDIT_MUTANTS = {
   challenge_is_ignored: [
     'A leader offers its state to followers that have reproduced another.',
     ['app/audit/repair-step', 'const challenge = leader.can_rebuild', '$& && !$on'],
-    ['app/audit/repair-step', 'if (doubt === undefined || doubt.end <= checked_to', '$& || $on'],
+    [
+      'app/audit/repair-step',
+      'const { peers, checked_to, has_all_votes } = contest;',
+      '$& if ($on) return false;',
+    ],
   ],
   repair_destroys_state: [
     'A state is replaced without being set aside.',
@@ -36,6 +40,10 @@ export const AUDIT_MUTANTS = {
     'A draft that differs becomes a verified snapshot.',
     ['app/audit/participant', "if (comparison === 'different'", '$& && !$on'],
     ['app/audit/audits', "const is_verified = comparison === 'equal' && verdict.is_verified", '$& || $on'],
+  ],
+  challenged_response_is_cached: [
+    'A challenged leader sends a response that it has cached from the state that it has set aside.',
+    ['app/audit/repair', 'application.uncacheResponses(', 'if (!$on) $&'],
   ],
   standby_loads_adopted_state: [
     'A standby loads the snapshot that the active version has adopted, and is restarted for ever.',

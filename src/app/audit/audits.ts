@@ -309,6 +309,7 @@ export class Audits implements Auditor, SnapshotAudits {
   #onDoubtChange(): void {
     const stage = this.#repair.doubt?.stage;
     if (stage === 'rebuilding') this.#participant.cancel();
+    if (stage === 'unexplained') this.#participant.withdrawFingerprint();
     if (stage === undefined) this.#is_proven = false;
     this.#wants_audit = stage !== 'rebuilding' && stage !== 'adopted';
     if (this.#cancel !== undefined) this.#schedule();

@@ -4,20 +4,20 @@
  *
  * Invariants:
  *
- * - A leader offers its state only if that is verified, or no member can show that another follows from the log.
- *   It waits for a voter that could break a tie.
+ * - A leader offers its state only if that is verified, or no member can show that another follows from the log, or
+ *   the members that can are known to contradict each other. It waits for a voter that could break a tie.
  * - Responses are voided without the operator only if the member that sent them has rebuilt its state, and now
  *   gives the response that another member gives.
  */
 import type { AgentIndex, Entry } from '../../core/types/ids.js';
 import type { AuditPart, Doubt } from '../../core/types/message.js';
 import type { Finding } from '../../journal/application-metadata.js';
-import { compare, DAMAGED } from './fingerprint-text.js';
+import { compare, DAMAGED, type Comparison } from './fingerprint-text.js';
 
 /** Another reachable member whose application could be compared, or is in doubt. */
 export interface RepairPeer {
   readonly doubt: Doubt | undefined;
-  /** Its part in the last audit. */
+  /** Its part in the last audit. It has no fingerprint if a rebuild has since produced another state. */
   readonly part?: AuditPart | undefined;
 }
 
@@ -94,23 +94,49 @@ function isSameResult(one: Doubt, other: Doubt | undefined): boolean {
   return other?.stage === 'reproduced' && other.end === one.end && other.result === one.result;
 }
 
+/** A peer that has finished the rebuild of a state which the leader's last check does not cover. */
+interface SettledPeer extends RepairPeer {
+  readonly doubt: Doubt;
+}
+
+function settledPeers({ peers, checked_to }: Contest): SettledPeer[] {
+  return peers.flatMap(({ doubt, part }) =>
+    doubt !== undefined && doubt.stage !== 'rebuilding' && doubt.end > checked_to ? { doubt, part } : [],
+  );
+}
+
 /**
- * The latest result that a majority, or every other member, has reproduced against the leader. Members that have
- * differed in separate audits have results of different entries, so their latest audit must show that they agree.
+ * Compares a reproduced result with that of another member. If they have differed in separate audits, or the other's
+ * rebuild has changed its state, only their latest audit can tell.
  */
-function challengeOf({ peers, quorum, checked_to }: LeaderView): Doubt | undefined {
-  const doubts = peers
-    .flatMap(({ doubt }) => doubt ?? [])
-    .filter(({ stage, end }) => stage === 'reproduced' && end > checked_to)
-    .sort((a, b) => b.end - a.end);
-  const partOf = (doubt: Doubt): AuditPart | undefined => peers.find((peer) => peer.doubt === doubt)?.part;
-  return doubts.find((doubt) => {
-    if (!doubt.may_challenge) return false;
-    const support = doubts.filter((other) =>
-      other.end === doubt.end ? other.result === doubt.result : haveAgreed(partOf(doubt), partOf(other)),
-    );
-    return support.length >= quorum || support.length === peers.length;
-  });
+function compareResults(challenger: SettledPeer, other: SettledPeer): Comparison {
+  const { end, is_response, result } = challenger.doubt;
+  const is_reproduced = other.doubt.stage === 'reproduced';
+  if (is_reproduced && other.doubt.end === end && other.doubt.is_response === is_response) {
+    return other.doubt.result === result ? 'equal' : 'different';
+  }
+  const [part, other_part] = [challenger.part, other.part];
+  if (part === undefined || part.id !== other_part?.id) return 'incomparable';
+  const states = compare(part.fingerprint, other_part.fingerprint);
+  // Equal states do not make a random response right.
+  return states === 'equal' && !is_reproduced && other.doubt.is_response ? 'incomparable' : states;
+}
+
+function countResults(challenger: SettledPeer, contest: Contest, comparison: Comparison): number {
+  return settledPeers(contest).filter((other) => compareResults(challenger, other) === comparison).length;
+}
+
+/** A challenge needs a majority of the voters, or every other member. */
+function isEnough(support: number, { peers, quorum }: Contest): boolean {
+  return support >= quorum || support === peers.length;
+}
+
+/** The latest result that a member has reproduced against the leader, and that enough members share. */
+function challengeOf(contest: Contest): Doubt | undefined {
+  return settledPeers(contest)
+    .filter(({ doubt }) => doubt.stage === 'reproduced' && doubt.may_challenge)
+    .sort((a, b) => b.doubt.end - a.doubt.end)
+    .find((challenger) => isEnough(countResults(challenger, contest, 'equal'), contest))?.doubt;
 }
 
 function isConceded(own: Doubt, peers: readonly RepairPeer[]): boolean {
@@ -119,17 +145,17 @@ function isConceded(own: Doubt, peers: readonly RepairPeer[]): boolean {
   return alike.length > 0 && [own, ...alike].some(({ concedes }) => concedes);
 }
 
-export type Contest = Pick<LeaderView, 'peers' | 'checked_to' | 'has_all_votes'>;
+export type Contest = Pick<LeaderView, 'peers' | 'quorum' | 'checked_to' | 'has_all_votes'>;
 
 /** Whether another member's state may yet prevail over this node's. */
-export function isContested({ peers, checked_to, has_all_votes }: Contest): boolean {
-  return peers.some(({ doubt }) => {
-    if (doubt === undefined || doubt.end <= checked_to) return false;
-    return (
-      doubt.stage === 'rebuilding' ||
-      (doubt.stage === 'reproduced' && (doubt.may_challenge || !has_all_votes))
-    );
-  });
+export function isContested(contest: Contest): boolean {
+  const { peers, checked_to, has_all_votes } = contest;
+  if (peers.some(({ doubt }) => doubt?.stage === 'rebuilding' && doubt.end > checked_to)) return true;
+  const reproduced = settledPeers(contest).filter(({ doubt }) => doubt.stage === 'reproduced');
+  if (!has_all_votes) return reproduced.length > 0;
+  const mayFindSupport = (challenger: SettledPeer): boolean =>
+    isEnough(peers.length - countResults(challenger, contest, 'different'), contest);
+  return reproduced.some((peer) => peer.doubt.may_challenge && mayFindSupport(peer));
 }
 
 /** Whether a sound leader may offer its snapshot of entry `saved`. */
@@ -147,10 +173,4 @@ export function judgeRebuild(finding: Finding, rebuilt: string): RebuildOutcome 
   if (result === DAMAGED) return rebuilt === DAMAGED || rebuilt === '' ? 'unexplained' : 'repaired';
   if (compare(rebuilt, result) !== 'equal') return 'unexplained';
   return is_challenged ? 'confirmed' : 'reproduced';
-}
-
-/** Whether two members had equal states in the same audit. */
-function haveAgreed(one: AuditPart | undefined, other: AuditPart | undefined): boolean {
-  if (one === undefined || one.id !== other?.id) return false;
-  return compare(one.fingerprint, other.fingerprint) === 'equal';
 }

@@ -81,8 +81,8 @@ export class Repair {
   #checked: CheckedState;
   /** `#checked` at the last contest, or at the start, which a contest may have preceded. */
   #contested_after: CheckedState | undefined;
-  /** A run whose files have been replaced, so that a rebuild would run other code. */
-  #irreplaceable_run: number | undefined;
+  /** A run that a rebuild cannot check: its files have been replaced, or it has itself resulted from a futile one. */
+  #uncheckable_run: number | undefined;
   /** See `DoubtInputs`. */
   #differs_again = false;
   /** An application that has once needed another's state is not known to be deterministic. */
@@ -199,6 +199,7 @@ export class Repair {
     const peers = peerAudits(this.parts).filter(({ is_able, doubt }) => is_able || doubt !== undefined);
     return {
       peers: peers.map(({ doubt, part }) => ({ doubt, part })),
+      quorum: quorumSize(this.parts.state.learner.membership.voters.length),
       checked_to: entryOf(Math.max(this.#checked.entry, basisOf(this.parts.state))),
       has_all_votes: this.options.hasAllVotes(),
     };
@@ -233,10 +234,9 @@ export class Repair {
     const { term } = state.proposer;
     if (term === undefined) return undefined;
     const can_save = application.is_everywhere && application.can_save_draft && application.has_started;
-    const can_restart = this.#replay === undefined && this.#irreplaceable_run !== application.runs;
+    const can_restart = this.#replay === undefined && this.#uncheckable_run !== application.runs;
     return {
       ...this.#contest,
-      quorum: quorumSize(state.learner.membership.voters.length),
       successor: this.doubt && this.#successor,
       has_caught_up: (application.applied ?? 0) >= inheritedEnd(term),
       can_rebuild: can_save && can_restart && !isUpgrading(),
@@ -299,6 +299,7 @@ export class Repair {
     if (is_equal) {
       if (note.led_at !== undefined && !this.#leads) storeResult(this.parts, { led_at: undefined });
       this.#checked = { entry, fingerprint: reference };
+      this.#uncheckable_run = undefined;
     }
     if (finding === undefined) {
       if (note.conceded_at !== undefined) storeResult(this.parts, { conceded_at: undefined });
@@ -433,18 +434,20 @@ export class Repair {
       return this.#storeFinding(undefined);
     }
     if (sample !== undefined) await snapshots.drafts.discard(sample.draft);
-    if (outcome === 'confirmed') return this.#confirm({ entry, fingerprint: finding.result });
+    // An unverified snapshot may contain the difference, and would reproduce even a random one.
+    const is_from_log = application.start_entry <= this.options.verifiedTo();
+    if (outcome === 'confirmed') {
+      return is_from_log ? this.#confirm({ entry, fingerprint: finding.result }) : this.#leaveUnchecked();
+    }
     const text =
       `the application's state at entry ${entry} still differs after a rebuild. ` +
       'The other state is wrong, the application is nondeterministic, or the programs or the machines differ';
     log('error', 'state-differs', text, { entry, ...(finding.detail !== '' && { detail: finding.detail }) });
     if (outcome === 'unexplained') await this.#markUnexplained();
-    // An unverified snapshot may contain the difference, and would reproduce even a random one.
-    const may_challenge = finding.may_challenge && application.start_entry <= this.options.verifiedTo();
     await this.#storeFinding({
       ...finding,
       stage: outcome === 'reproduced' ? outcome : 'unexplained',
-      may_challenge,
+      may_challenge: finding.may_challenge && is_from_log,
     });
   }
 
@@ -478,7 +481,7 @@ export class Repair {
     const { state, application, recordResponses, log } = this.parts;
     const { runs } = application;
     if (!(await application.mayRestart())) {
-      this.#irreplaceable_run = runs;
+      this.#uncheckable_run = runs;
       return;
     }
     const { term } = state.proposer;
@@ -495,7 +498,11 @@ export class Repair {
       });
     log('error', 'state-differs', text, { entry: end });
     recordResponses();
-    if (is_response) this.#replay = { end, replaced_run: application.runs };
+    if (is_response) {
+      // A client that retries gets a response only once the replay has reproduced it.
+      application.uncacheResponses(entryOf(end - 1));
+      this.#replay = { end, replaced_run: application.runs };
+    }
     const challenged = { ...finding, entry: end, result: reference, reference: result, is_challenged: true };
     // A replay checks the responses by itself, so it needs no finding.
     this.#preserve = () => this.#setAside(draft, is_response ? undefined : challenged);
@@ -524,15 +531,26 @@ export class Repair {
   }
 
   async #confirm(checked: CheckedState): Promise<void> {
-    const { note, log } = this.parts;
     this.#checked = checked;
-    log(
-      'info',
-      'state-repaired',
-      "the leader's state follows from the log, so the machines or the programs differ",
-    );
+    const text = "a rebuild has reproduced the leader's result, so the leader continues";
+    this.parts.log('info', 'state-repaired', text);
+    await this.#endChallenge();
+  }
+
+  /** The followers regain their votes against an unchecked leader, and none adopts its state while they agree. */
+  async #leaveUnchecked(): Promise<void> {
+    const { application, log } = this.parts;
+    this.#checked = { entry: entryOf(0) };
+    this.#uncheckable_run = application.runs;
+    const text =
+      'the leader has no verified snapshot from which to check its state, so a majority must decide';
+    log('warn', 'repair-waits', text);
+    await this.#endChallenge();
+  }
+
+  async #endChallenge(): Promise<void> {
     await this.#removeSetAside();
-    await note.keep({ conceded_at: undefined });
+    await this.parts.note.keep({ conceded_at: undefined });
     await this.#storeFinding(undefined);
   }
 

@@ -632,6 +632,11 @@ export class ChildApplication extends Application {
     this.#process?.wake();
   }
 
+  /** See `DivergenceHandler.uncache`. */
+  uncacheResponses(from: Entry): void {
+    this.#divergence?.uncache(from);
+  }
+
   /**
    * Starts or stops the process as needed. A standby version also runs on followers, so that it can be
    * compared.

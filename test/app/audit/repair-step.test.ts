@@ -32,6 +32,10 @@ const REPRODUCED: Doubt = {
   needs_state: true,
 };
 
+const STATE_REPRODUCED: Doubt = { ...REPRODUCED, is_response: false, result: 'sqlite:same:' };
+
+const PART = { id: 'a', is_pending: false, fingerprint: 'sqlite:same:', cost_ms: 1, is_slow: false };
+
 /** A leader of three voters, whose reachable followers have these doubts. */
 function leaderWith(doubts: readonly (Doubt | undefined)[], more: Partial<LeaderView> = {}): LeaderView {
   const peers = doubts.map((doubt) => ({ doubt }));
@@ -55,11 +59,10 @@ function stepOf(view: Partial<RepairView>): string {
 describe('the next step of a repair', () => {
   describe('if the followers have differed in separate audits', () => {
     const later = { ...REPRODUCED, end: entry(20), result: 'later' };
-    const part = { id: 'a', is_pending: false, fingerprint: 'sqlite:same:', cost_ms: 1, is_slow: false };
     const leaderAfter = (other: Partial<AuditPart>, more: Partial<LeaderView> = {}): LeaderView => {
       const peers = [
-        { doubt: REPRODUCED, part },
-        { doubt: later, part: { ...part, ...other } },
+        { doubt: REPRODUCED, part: PART },
+        { doubt: later, part: { ...PART, ...other } },
       ];
       return leaderWith([], { peers, ...more });
     };
@@ -77,6 +80,26 @@ describe('the next step of a repair', () => {
     })) {
       it(`leaves the leader alone if ${title}`, () => expect(stepOf({ leader })).to.equal('wait'));
     }
+  });
+
+  describe('if a rebuild has changed the state of the other follower', () => {
+    const stepBeside = (doubt: Doubt, fingerprint: string): string => {
+      const peers = [
+        { doubt: STATE_REPRODUCED, part: PART },
+        { doubt, part: { ...PART, fingerprint } },
+      ];
+      return stepOf({ leader: leaderWith([], { peers }) });
+    };
+    const unexplained = { ...STATE_REPRODUCED, stage: 'unexplained' } as const;
+
+    it('rebuilds the leader once the two agree in an audit', () => {
+      expect(stepBeside(unexplained, '')).to.equal('wait');
+      expect(stepBeside(unexplained, PART.fingerprint)).to.equal('concede');
+    });
+
+    it('does not count a follower whose responses are random', () => {
+      expect(stepBeside({ ...unexplained, is_response: true }, PART.fingerprint)).to.equal('wait');
+    });
   });
 
   it('rebuilds the leader if all its followers have reproduced one result', () => {
@@ -141,6 +164,36 @@ describe("the offer of a leader's state", () => {
     const doubts = [{ ...REPRODUCED, may_challenge: false }];
     expect(mayOffer(entry(12), leaderWith(doubts, { has_all_votes: false }))).to.equal(false);
     expect(mayOffer(entry(12), leaderWith(doubts))).to.equal(true);
+  });
+
+  it('is made if the followers have reproduced different results, once all voters have taken part', () => {
+    const doubts = [REPRODUCED, { ...REPRODUCED, result: 'third' }];
+    expect(mayOffer(entry(12), leaderWith(doubts, { has_all_votes: false }))).to.equal(false);
+    expect(mayOffer(entry(12), leaderWith(doubts))).to.equal(true);
+  });
+
+  describe('beside a follower that has reproduced its state', () => {
+    const unexplained = { ...STATE_REPRODUCED, stage: 'unexplained' } as const;
+    const mayOfferBeside = (doubt: Doubt | undefined, part: Partial<AuditPart>): boolean => {
+      const peers = [
+        { doubt: STATE_REPRODUCED, part: PART },
+        { doubt, part: { ...PART, fingerprint: 'sqlite:third:', ...part } },
+      ];
+      return mayOffer(entry(12), leaderWith([], { peers }));
+    };
+
+    it('is made if the other follower differs from that one after its own rebuild', () => {
+      expect(mayOfferBeside(unexplained, {})).to.equal(true);
+    });
+
+    for (const [title, doubt, part] of [
+      ['has yet to report its doubt', undefined, {}],
+      ['has not been compared since its rebuild', unexplained, { fingerprint: '' }],
+      ['has taken part in another audit', unexplained, { id: 'b' }],
+      ['has a file that cannot be compared', unexplained, { fingerprint: 'bytes:third:' }],
+    ] as const) {
+      it(`waits if the other follower ${title}`, () => expect(mayOfferBeside(doubt, part)).to.equal(false));
+    }
   });
 
   it('is made for a verified state, and to a nondeterministic follower', () => {

@@ -105,6 +105,48 @@ describe('Repair', () => {
     });
   });
 
+  describe('on a challenged leader that reproduces its own state', () => {
+    /** Its last verified snapshot is that of entry 10, and it has rebuilt its state from that of `start_entry`. */
+    async function isCheckedAfterRebuild(start_entry: number): Promise<boolean> {
+      const result = 'sqlite:own:';
+      const finding = { stage: 'rebuilding', entry: 30, basis: 0, result, reference: 'sqlite:other:' };
+      const ended = Promise.withResolvers<undefined>();
+      const repair = new Repair(
+        {
+          state: {
+            config: { self: 0 },
+            proposer: {},
+            learner: { skips: [], membership: { members: [], voters: [0] } },
+            clients: { answers: {} },
+          },
+          application: { start_entry, answers: {}, reassess: () => 0 },
+          snapshots: { drafts: { discard: () => undefined } },
+          note: { verified_to: entry(10), finding: { ...finding, is_challenged: true }, keep: () => 0 },
+          time: { now_ms: () => 0 },
+          log: () => undefined,
+        } as unknown as AuditParts,
+        {
+          ...OPTIONS,
+          sampler: { take: () => ({ fingerprint: { text: result } }) } as unknown as Sampler,
+          verifiedTo: () => entry(10),
+          onChange: () => ended.resolve(undefined),
+        },
+      );
+      repair.poll();
+      await ended.promise;
+      expect(repair.doubt).to.equal(undefined);
+      return repair.is_checked;
+    }
+
+    it('counts a rebuild from a verified snapshot as a check', async () => {
+      expect(await isCheckedAfterRebuild(10)).to.equal(true);
+    });
+
+    it('leaves the decision to the followers if its snapshot may contain the difference', async () => {
+      expect(await isCheckedAfterRebuild(20)).to.equal(false);
+    });
+  });
+
   it('starts a standby from the newest snapshot, although the active version has adopted an earlier one', () => {
     const finding = { stage: 'adopted', entry: 20, basis: 10, source: 30 } as Finding;
     const baseOf = (version: string): number | undefined =>

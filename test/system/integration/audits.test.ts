@@ -1,6 +1,7 @@
 import { closeSync, openSync, readdirSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
+import { crc32 } from 'node:zlib';
 import { expect } from 'chai';
 import type { DemandedAudit } from '../../../src/server/monitoring/audit/demand.js';
 import type { ClusterView } from '../../../src/server/monitoring/cluster-view.js';
@@ -75,6 +76,23 @@ async function expectDatabases(all: Cluster, expected: Balances): Promise<void> 
   }
   expect(await audit(all)).to.include({ code: 0, result: 'equal' });
   for (const node of all.running) expect(balancesIn(databaseOf(node)), node.name).to.deep.equal(expected);
+}
+
+/**
+ * An adoption ends with an audit after a write, so this adds to the balance of `bob` until no node is in doubt. Routine
+ * audits have backed off by then.
+ */
+async function expectEqualAfterWrites(all: Cluster, before: Balances & { bob: number }): Promise<void> {
+  const client = all.client();
+  let { bob } = before;
+  await eventually('the end of all doubts', async () => {
+    await client.request('touch bob');
+    bob++;
+    const { result } = await audit(all);
+    const statuses = await Promise.all(all.nodes.map((node) => node.status()));
+    return (result === 'equal' && statuses.every((status) => status?.audit?.doubt === null)) || undefined;
+  });
+  await expectDatabases(all, { ...before, bob });
 }
 
 describe('integration: audits', function () {
@@ -316,6 +334,28 @@ describe('integration: audits', function () {
     for (const node of all.nodes) expect(balancesIn(databaseOf(node))).to.deep.equal({ ann: 2, bob: 2 });
   });
 
+  it('repairs an edited leader although a follower was edited in another way', async () => {
+    const all = await audited();
+    const { leader, follower } = await all.roles();
+    edit(leader);
+    execute(follower, "update balances set amount = 700 where name = 'bob'");
+    expect(await audit(all)).to.include({ code: 1, result: 'different' });
+    await leader.until('a repair', ({ audit }) => audit?.repairs === 1);
+    await expectEqualAfterWrites(all, { ann: 1, bob: 1 });
+  });
+
+  it("gives the followers the leader's state if each node reproduces its own", async () => {
+    const all = await audited();
+    const { leader, followers } = await all.roles();
+    await all.client().request('local cy');
+    expect(await audit(all)).to.include({ code: 1, result: 'different' });
+    for (const node of followers) {
+      await node.until('an adoption', ({ audit }) => audit?.doubt?.stage === 'adopted');
+    }
+    expect(leader.process.log('state-differs')).to.deep.equal([]);
+    await expectEqualAfterWrites(all, { ann: 1, bob: 1, cy: crc32(databaseOf(leader)) });
+  });
+
   it('reports a stored random number, and fails over only after "paxosd rewrite"', async () => {
     const all = await audited();
     const { leader } = await all.roles();
@@ -344,17 +384,8 @@ describe('integration: audits', function () {
     const { leader: heir } = await all.roles();
     expect((await client.request('add ann')).value).to.equal('2');
 
-    // Each node has executed the second random request again. An adoption ends with an audit after a write.
-    // The node may not be ready until then, and routine audits have backed off.
+    // Each node has executed the second random request again.
     await leader.start();
-    let bob = 1;
-    await eventually('the end of all doubts', async () => {
-      await client.request('touch bob');
-      bob++;
-      const { result } = await audit(all);
-      const statuses = await Promise.all(all.nodes.map((node) => node.status()));
-      return (result === 'equal' && statuses.every((status) => status?.audit?.doubt === null)) || undefined;
-    });
-    await expectDatabases(all, { ...balancesIn(databaseOf(heir)), ann: 2, bob });
+    await expectEqualAfterWrites(all, { ...balancesIn(databaseOf(heir)), ann: 2, bob: 1 });
   });
 });

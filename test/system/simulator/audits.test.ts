@@ -43,6 +43,19 @@ function separateAudits(down_ms: number, log_bytes: number, ...actions: TimedAct
   return { ...plan, duration_ms: 45_000, snapshots };
 }
 
+/** The leader loses its majority, so it caches a wrong response without sending it. Its client retries later. */
+function retryAfterChallenge(): Plan {
+  const lead = { kind: 'hand-over', node: 'leader', to: 0, at_ms: 1_000 } as const;
+  const crashes = [
+    { node: 1, power: false, down_ms: 3_049, at_ms: 14_904 },
+    { node: 2, power: true, down_ms: 2_406, at_ms: 15_493 },
+    { node: 3, power: true, down_ms: 3_448, at_ms: 15_341 },
+  ].map((crash): TimedAction => ({ kind: 'crash', effects: 0, ...crash }));
+  const edits = [{ nodes: 'leader', kind: 'revealed', at_ms: EDIT_MS }] as const;
+  const snapshots = { log_bytes: 1e9, state_bytes: 100, failures: 0, load_ms: 400 };
+  return { ...auditPlan(1024, 5, { edits }, [lead, ...crashes]), snapshots };
+}
+
 /** Node 1 leads first, and adopts the state of its successor. It is then the first to receive the fix. */
 function fixAfterFailover(): Plan {
   const crash = {
@@ -136,6 +149,14 @@ describe('simulated audits', function () {
   it('withhold a response that the leader computes after it has been outvoted', async () => {
     const counters = await expectSuccess(generateAuditPlan(444));
     expect(counters.get('fault: state edited on the leader')).to.equal(1);
+  });
+
+  itWithMutants('reveal the mutant challenged_response_is_cached through a retry', async () => {
+    await expectSuccess(retryAfterChallenge());
+    const { failure } = await withMutantAsync('challenged_response_is_cached', () =>
+      simulate(retryAfterChallenge()),
+    );
+    expect(failure?.kind).to.equal('23 containment');
   });
 
   it('repair a challenged leader that is killed before its finding is durable', async () => {

@@ -274,6 +274,7 @@ const ELSEWHERE: Readonly<Partial<Record<Mutant, string>>> = {
   repair_destroys_state: 'test/system/simulator/audits.test.ts',
   doubted_state_serves: 'test/system/simulator/audits.test.ts',
   different_draft_is_retained: 'test/system/simulator/audits.test.ts',
+  challenged_response_is_cached: 'test/system/simulator/audits.test.ts',
   standby_loads_adopted_state: 'test/system/simulator/audits.test.ts',
   checkpoint_ignores_skips: 'test/app/runtime/resume.test.ts',
   empty_token_replays: 'test/app/runtime/resume.test.ts',

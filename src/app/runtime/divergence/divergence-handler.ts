@@ -62,6 +62,11 @@ export class DivergenceHandler {
     this.#options.check.reset();
   }
 
+  /** Makes the core forget its cached responses from this entry on. */
+  uncache(from: Entry): void {
+    this.#options.driver.dispatch({ type: 'app-doubted', is_doubted: this.#is_doubted, from });
+  }
+
   /** Returns whether the doubt has begun or ended. */
   #updateDoubt(): boolean {
     const { check, hasFinding, driver } = this.#options;
