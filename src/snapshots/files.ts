@@ -317,7 +317,7 @@ export async function copySnapshotFiles(
   await storage.syncDirectory(snapshotsPath(to));
 }
 
-async function copyFile(storage: Storage, from: string, to: string): Promise<void> {
+export async function copyFile(storage: Storage, from: string, to: string): Promise<void> {
   const source = await storage.open(from, 'read');
   const copy = await storage.open(to, 'create').catch(async (error: unknown) => {
     await source.close();

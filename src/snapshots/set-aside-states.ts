@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { entry as entryOf, type Entry } from '../core/types/ids.js';
 import { removeIfExists } from '../journal/segment.js';
 import type { Storage } from '../journal/storage.js';
-import { listSnapshotFiles, snapshotsPath } from './files.js';
+import { copyFile, listSnapshotFiles, snapshotsPath } from './files.js';
 
 /**
  * - `leader`: the node has served writes from this state.
@@ -65,6 +65,10 @@ export class SetAsideStates {
     const others = this.states.filter((one) => one.kind === kind && one.path !== state.path);
     for (const surplus of others.toReversed().slice(RETAINED[kind] - 1)) await this.remove(surplus);
     return state;
+  }
+
+  copy({ path }: SetAsideState, to: string): Promise<void> {
+    return copyFile(this.storage, path, to);
   }
 
   async remove({ path }: SetAsideState): Promise<void> {

@@ -5,6 +5,7 @@
  *     touch NAME    the same, but returns "ok"
  *     random NAME   stores a random balance, and returns "ok"
  *     local NAME    stores a balance that depends on the node, and returns "ok"
+ *     on FILE ...   executes the rest only with that database, and otherwise returns "ok"
  */
 import { randomInt } from 'node:crypto';
 import { backup, DatabaseSync } from 'node:sqlite';
@@ -19,7 +20,8 @@ db.exec(`pragma journal_mode = wal; pragma synchronous = off;
   create table if not exists paxosd (id integer primary key, token text)`);
 
 function handle(value: string): string {
-  const [command, name = ''] = value.split(' ');
+  const [command, name = '', ...rest] = value.split(' ');
+  if (command === 'on') return name === FILE ? handle(rest.join(' ')) : 'ok';
   const amount = { random: randomInt(2 ** 40), local: crc32(FILE) }[command ?? ''] ?? 1;
   const sql =
     'insert into balances values (?1, ?2) on conflict do update set amount = amount + ?2 returning amount';

@@ -18,11 +18,7 @@ export const AUDIT_MUTANTS = {
   challenge_is_ignored: [
     'A leader offers its state to followers that have reproduced another.',
     ['app/audit/repair-step', 'const challenge = leader.can_rebuild', '$& && !$on'],
-    [
-      'app/audit/repair-step',
-      'const { peers, checked_to, has_all_votes } = contest;',
-      '$& if ($on) return false;',
-    ],
+    ['app/audit/repair-step', 'if (doubt === undefined || doubt.end <= checked_to', '$& || $on'],
   ],
   repair_destroys_state: [
     'A state is replaced without being set aside.',
@@ -30,11 +26,7 @@ export const AUDIT_MUTANTS = {
   ],
   doubted_state_serves: [
     'An application in doubt serves clients, and is not rebuilt.',
-    [
-      'app/audit/repair',
-      'this.#setFinding(finding); this.#preserve = () => this.#setAside(draft, finding);',
-      'if ($on) return; $&',
-    ],
+    ['app/audit/repair', 'this.#condemned_run = this.parts.application.runs;', 'if ($on) return; $&'],
   ],
   different_draft_is_retained: [
     'A draft that differs becomes a verified snapshot.',
@@ -44,6 +36,7 @@ export const AUDIT_MUTANTS = {
   challenged_response_is_cached: [
     'A challenged leader sends a response that it has cached from the state that it has set aside.',
     ['app/audit/repair', 'application.uncacheResponses(', 'if (!$on) $&'],
+    ['app/audit/audits', 'finding !== undefined || is_replaying', '$& && !$on'],
   ],
   standby_loads_adopted_state: [
     'A standby loads the snapshot that the active version has adopted, and is restarted for ever.',

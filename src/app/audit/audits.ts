@@ -165,7 +165,7 @@ export class Audits implements Auditor, SnapshotAudits {
 
   get #needs_fast_poll(): boolean {
     const is_active = this.#participant.is_busy || this.#announced?.is_decided === false;
-    return is_active || this.#repair.doubt?.stage === 'rebuilding';
+    return is_active || this.#repair.doubt?.stage === 'rebuilding' || this.#repair.is_replaying;
   }
 
   #schedule(): void {
@@ -188,7 +188,7 @@ export class Audits implements Auditor, SnapshotAudits {
     if (this.#is_polling || this.#cancel === undefined) return;
     this.#is_polling = true;
     try {
-      this.#coordinator.poll(this.#repair.doubt === undefined);
+      this.#coordinator.poll(this.#repair.doubt === undefined && !this.#repair.is_replaying);
       this.#follow();
       this.#participant.poll();
       this.#sampler.poll();
@@ -309,7 +309,6 @@ export class Audits implements Auditor, SnapshotAudits {
   #onDoubtChange(): void {
     const stage = this.#repair.doubt?.stage;
     if (stage === 'rebuilding') this.#participant.cancel();
-    if (stage === 'unexplained') this.#participant.withdrawFingerprint();
     if (stage === undefined) this.#is_proven = false;
     this.#wants_audit = stage !== 'rebuilding' && stage !== 'adopted';
     if (this.#cancel !== undefined) this.#schedule();
@@ -414,7 +413,8 @@ export class Audits implements Auditor, SnapshotAudits {
   }
 
   get has_finding(): boolean {
-    return this.#repair.finding !== undefined;
+    const { finding, is_replaying, is_condemned } = this.#repair;
+    return finding !== undefined || is_replaying || is_condemned;
   }
 
   get is_condemned(): boolean {

@@ -72,11 +72,6 @@ export class Participant {
     this.part = { cost_ms: 0, is_slow: false, ...this.part, id, is_pending: false, fingerprint: '' };
   }
 
-  /** Call when a rebuild has produced another state than the one that it has reported. */
-  withdrawFingerprint(): void {
-    this.part &&= { ...this.part, fingerprint: '' };
-  }
-
   takePart(announced: AnnouncedAudit): void {
     const { state, application } = this.parts;
     const { id } = announced;

@@ -4,26 +4,20 @@
  *
  * Invariants:
  *
- * - A leader offers its state only if that is verified, or no member can show that another follows from the log, or
- *   the members that can are known to contradict each other. It waits for a voter that could break a tie.
+ * - A leader offers its state only if that is verified, or no member can show that another follows from the log.
+ *   It waits for a voter that could break a tie.
  * - Responses are voided without the operator only if the member that sent them has rebuilt its state, and now
  *   gives the response that another member gives.
  */
 import type { AgentIndex, Entry } from '../../core/types/ids.js';
-import type { AuditPart, Doubt } from '../../core/types/message.js';
+import type { Doubt } from '../../core/types/message.js';
 import type { Finding } from '../../journal/application-metadata.js';
-import { compare, DAMAGED, type Comparison } from './fingerprint-text.js';
-
-/** Another reachable member whose application could be compared, or is in doubt. */
-export interface RepairPeer {
-  readonly doubt: Doubt | undefined;
-  /** Its part in the last audit. It has no fingerprint if a rebuild has since produced another state. */
-  readonly part?: AuditPart | undefined;
-}
+import { compare, DAMAGED } from './fingerprint-text.js';
 
 /** What a node knows as the leader. */
 export interface LeaderView {
-  readonly peers: readonly RepairPeer[];
+  /** The doubt, if any, of each other reachable member whose application could be compared or is in doubt. */
+  readonly peers: readonly (Doubt | undefined)[];
   readonly quorum: number;
   /** Its state before this entry was verified or rebuilt, or the log has since replaced all states. */
   readonly checked_to: Entry;
@@ -90,72 +84,56 @@ function leaderStep({ doubt, is_as_adopted }: RepairView, leader: LeaderView): R
   return isConceded(doubt, leader.peers) ? { type: 'rewrite', end: doubt.end } : WAIT;
 }
 
-function isSameResult(one: Doubt, other: Doubt | undefined): boolean {
-  return other?.stage === 'reproduced' && other.end === one.end && other.result === one.result;
-}
-
-/** A peer that has finished the rebuild of a state which the leader's last check does not cover. */
-interface SettledPeer extends RepairPeer {
-  readonly doubt: Doubt;
-}
-
-function settledPeers({ peers, checked_to }: Contest): SettledPeer[] {
-  return peers.flatMap(({ doubt, part }) =>
-    doubt !== undefined && doubt.stage !== 'rebuilding' && doubt.end > checked_to ? { doubt, part } : [],
-  );
+function isSameResult(one: Doubt, other: Doubt): boolean {
+  return other.end === one.end && other.result === one.result;
 }
 
 /**
- * Compares a reproduced result with that of another member. If they have differed in separate audits, or the other's
- * rebuild has changed its state, only their latest audit can tell.
+ * A leader can return to its state after a futile rebuild, so the followers need not agree. After a replay that gives
+ * other responses it may not, so a member whose responses seem random counts only if it shares the result.
  */
-function compareResults(challenger: SettledPeer, other: SettledPeer): Comparison {
-  const { end, is_response, result } = challenger.doubt;
-  const is_reproduced = other.doubt.stage === 'reproduced';
-  if (is_reproduced && other.doubt.end === end && other.doubt.is_response === is_response) {
-    return other.doubt.result === result ? 'equal' : 'different';
-  }
-  const [part, other_part] = [challenger.part, other.part];
-  if (part === undefined || part.id !== other_part?.id) return 'incomparable';
-  const states = compare(part.fingerprint, other_part.fingerprint);
-  // Equal states do not make a random response right.
-  return states === 'equal' && !is_reproduced && other.doubt.is_response ? 'incomparable' : states;
+function supports(challenge: Doubt, other: Doubt): boolean {
+  if (other.stage === 'rebuilding') return false;
+  return !challenge.is_response || other.stage === 'reproduced' || isSameResult(challenge, other);
 }
 
-function countResults(challenger: SettledPeer, contest: Contest, comparison: Comparison): number {
-  return settledPeers(contest).filter((other) => compareResults(challenger, other) === comparison).length;
+/** The latest result that a member has reproduced, if a majority, or every other member, differs from the leader. */
+function challengeOf({ peers, quorum, checked_to }: LeaderView): Doubt | undefined {
+  const doubts = peers
+    .flatMap((doubt) => doubt ?? [])
+    .filter(({ end }) => end > checked_to)
+    .sort((a, b) => b.end - a.end);
+  return doubts.find((doubt) => {
+    if (doubt.stage !== 'reproduced' || !doubt.may_challenge) return false;
+    const support = doubts.filter((other) => supports(doubt, other));
+    return support.length >= quorum || support.length === peers.length;
+  });
 }
 
-/** A challenge needs a majority of the voters, or every other member. */
-function isEnough(support: number, { peers, quorum }: Contest): boolean {
-  return support >= quorum || support === peers.length;
+/** Whether another member has had the same result. */
+export function isShared(own: Doubt | undefined, peers: LeaderView['peers']): boolean {
+  return own !== undefined && peers.some((doubt) => doubt !== undefined && isSameResult(own, doubt));
 }
 
-/** The latest result that a member has reproduced against the leader, and that enough members share. */
-function challengeOf(contest: Contest): Doubt | undefined {
-  return settledPeers(contest)
-    .filter(({ doubt }) => doubt.stage === 'reproduced' && doubt.may_challenge)
-    .sort((a, b) => b.doubt.end - a.doubt.end)
-    .find((challenger) => isEnough(countResults(challenger, contest, 'equal'), contest))?.doubt;
-}
-
-function isConceded(own: Doubt, peers: readonly RepairPeer[]): boolean {
+function isConceded(own: Doubt, peers: LeaderView['peers']): boolean {
   if (!own.is_response || own.stage !== 'reproduced') return false;
-  const alike = peers.flatMap(({ doubt }) => (doubt && isSameResult(own, doubt) ? doubt : []));
+  const alike = peers.flatMap((doubt) =>
+    doubt?.stage === 'reproduced' && isSameResult(own, doubt) ? doubt : [],
+  );
   return alike.length > 0 && [own, ...alike].some(({ concedes }) => concedes);
 }
 
-export type Contest = Pick<LeaderView, 'peers' | 'quorum' | 'checked_to' | 'has_all_votes'>;
+export type Contest = Pick<LeaderView, 'peers' | 'checked_to' | 'has_all_votes'>;
 
 /** Whether another member's state may yet prevail over this node's. */
-export function isContested(contest: Contest): boolean {
-  const { peers, checked_to, has_all_votes } = contest;
-  if (peers.some(({ doubt }) => doubt?.stage === 'rebuilding' && doubt.end > checked_to)) return true;
-  const reproduced = settledPeers(contest).filter(({ doubt }) => doubt.stage === 'reproduced');
-  if (!has_all_votes) return reproduced.length > 0;
-  const mayFindSupport = (challenger: SettledPeer): boolean =>
-    isEnough(peers.length - countResults(challenger, contest, 'different'), contest);
-  return reproduced.some((peer) => peer.doubt.may_challenge && mayFindSupport(peer));
+export function isContested({ peers, checked_to, has_all_votes }: Contest): boolean {
+  return peers.some((doubt) => {
+    if (doubt === undefined || doubt.end <= checked_to) return false;
+    return (
+      doubt.stage === 'rebuilding' ||
+      (doubt.stage === 'reproduced' && (doubt.may_challenge || !has_all_votes))
+    );
+  });
 }
 
 /** Whether a sound leader may offer its snapshot of entry `saved`. */
@@ -166,10 +144,16 @@ export function mayOffer(saved: Entry, leader: Contest): boolean {
 /** The outcome of a rebuild. `confirmed`: a challenged leader has reproduced its state. */
 export type RebuildOutcome = 'repaired' | 'confirmed' | 'reproduced' | 'unexplained';
 
-/** `rebuilt` is the second fingerprint, or empty if there is none. */
-export function judgeRebuild(finding: Finding, rebuilt: string): RebuildOutcome {
-  const { result, reference, is_challenged } = finding;
-  if (compare(rebuilt, reference) === 'equal') return 'repaired';
+/** `rebuilt` is the second fingerprint, or empty if there is none. A challenged leader may match any of its `peers`. */
+export function judgeRebuild(
+  finding: Finding,
+  rebuilt: string,
+  peers: LeaderView['peers'] = [],
+): RebuildOutcome {
+  const { entry, result, reference, is_challenged } = finding;
+  const isMatch = (doubt: Doubt | undefined): boolean =>
+    doubt?.stage === 'reproduced' && doubt.end === entry && compare(rebuilt, doubt.result) === 'equal';
+  if (compare(rebuilt, reference) === 'equal' || (is_challenged && peers.some(isMatch))) return 'repaired';
   if (result === DAMAGED) return rebuilt === DAMAGED || rebuilt === '' ? 'unexplained' : 'repaired';
   if (compare(rebuilt, result) !== 'equal') return 'unexplained';
   return is_challenged ? 'confirmed' : 'reproduced';

@@ -7,7 +7,9 @@
  * - A state is set aside, and the finding is durable, before the application's files are replaced.
  * - While there is a finding, the application serves no read and saves no snapshot. As a leader it receives no entry
  *   whose response a client could be waiting for, unless its state is the adopted one.
- * - A finding ends only if a fingerprint is equal, the node leads with the adopted state, or the log replaces all states.
+ * - A finding ends only if a fingerprint is equal, the node leads with the adopted state, a challenge fails, or the log
+ *   replaces all states.
+ * - After a failed challenge, the leader returns to the state that it has served, or else retains that file.
  */
 import { inheritedEnd } from '../../core/state/proposer-state.js';
 import type { Condition } from '../../cluster/conditions/condition.js';
@@ -26,6 +28,7 @@ import { compare, differingParts, type Comparison } from './fingerprint-text.js'
 import { basisOf, peerAudits, storeResult, type AuditParts } from './parts.js';
 import {
   isContested,
+  isShared,
   judgeRebuild,
   mayOffer,
   nextRepairStep,
@@ -60,6 +63,19 @@ export interface RepairOptions {
 interface CheckedState {
   readonly entry: Entry;
   readonly fingerprint?: string;
+  /** A replay has checked only the responses, so the next audit provides the fingerprint. */
+  readonly is_replayed?: boolean;
+}
+
+/** A challenge that this leader is checking. It does not outlast a restart of the node. */
+interface Challenge {
+  readonly end: Entry;
+  readonly is_response: boolean;
+  readonly basis: Entry;
+  /** The state that clients have seen. Its file is the one that is set aside. */
+  readonly served: Pick<AuditDraft, 'entry' | 'result'>;
+  /** The run of the application that had this state. */
+  readonly replaced_run: number;
 }
 
 export class Repair {
@@ -74,15 +90,16 @@ export class Repair {
   readonly #stopping = new AbortController();
   /** The state that the current repair has set aside. */
   #set_aside: SetAsideState | undefined;
-  /** The run of the application whose sample last differed. */
+  /** The last run of the application whose state is being replaced. It may respond until it exits. */
   #condemned_run: number | undefined;
-  /** The challenge of a response that this leader is replaying, and the process that it has replaced. */
-  #replay: { readonly end: Entry; readonly replaced_run: number } | undefined;
+  #challenge: Challenge | undefined;
   #checked: CheckedState;
   /** `#checked` at the last contest, or at the start, which a contest may have preceded. */
   #contested_after: CheckedState | undefined;
-  /** A run that a rebuild cannot check: its files have been replaced, or it has itself resulted from a futile one. */
-  #uncheckable_run: number | undefined;
+  /** A run whose files have been replaced, so that a rebuild would run other code. */
+  #irreplaceable_run: number | undefined;
+  /** Whether a rebuild has proved nothing, for lack of a verified snapshot. */
+  #is_uncheckable = false;
   /** See `DoubtInputs`. */
   #differs_again = false;
   /** An application that has once needed another's state is not known to be deterministic. */
@@ -101,6 +118,18 @@ export class Repair {
   /** The finding concerns the active version, so a standby ignores it. */
   get finding(): Finding | undefined {
     return runsActiveVersion(this.parts.state) ? this.#finding : undefined;
+  }
+
+  /** The challenge of a response. A replay checks that by itself, so it has no finding. */
+  get #replay(): Challenge | undefined {
+    const { state } = this.parts;
+    const challenge = this.#challenge;
+    const is_current = challenge?.basis === basisOf(state) && runsActiveVersion(state);
+    return is_current && challenge.is_response ? challenge : undefined;
+  }
+
+  get is_replaying(): boolean {
+    return this.#replay !== undefined;
   }
 
   get #concedes(): boolean {
@@ -155,7 +184,7 @@ export class Repair {
   }
 
   get is_condemned(): boolean {
-    return this.#condemned_run === this.parts.application.runs && this.finding !== undefined;
+    return this.#condemned_run === this.parts.application.runs && runsActiveVersion(this.parts.state);
   }
 
   get #leads(): boolean {
@@ -173,6 +202,7 @@ export class Repair {
   get limit(): Entry | undefined {
     const { finding } = this;
     if (finding?.stage === 'rebuilding') return finding.entry;
+    if (this.#replay !== undefined) return this.#replay.served.entry;
     return finding !== undefined && this.#leads && !this.#is_as_adopted ? finding.entry : undefined;
   }
 
@@ -198,8 +228,7 @@ export class Repair {
   get #contest(): Contest {
     const peers = peerAudits(this.parts).filter(({ is_able, doubt }) => is_able || doubt !== undefined);
     return {
-      peers: peers.map(({ doubt, part }) => ({ doubt, part })),
-      quorum: quorumSize(this.parts.state.learner.membership.voters.length),
+      peers: peers.map(({ doubt }) => doubt),
       checked_to: entryOf(Math.max(this.#checked.entry, basisOf(this.parts.state))),
       has_all_votes: this.options.hasAllVotes(),
     };
@@ -213,7 +242,7 @@ export class Repair {
 
   /** See `SnapshotAudits.may_rebuild`. */
   get may_rebuild(): boolean {
-    return this.doubt?.stage === 'rebuilding' || this.#replay !== undefined || this.#may_be_contested;
+    return this.doubt?.stage === 'rebuilding' || this.is_replaying || this.#may_be_contested;
   }
 
   get #may_be_contested(): boolean {
@@ -234,19 +263,20 @@ export class Repair {
     const { term } = state.proposer;
     if (term === undefined) return undefined;
     const can_save = application.is_everywhere && application.can_save_draft && application.has_started;
-    const can_restart = this.#replay === undefined && this.#uncheckable_run !== application.runs;
+    const can_restart = !this.is_replaying && this.#irreplaceable_run !== application.runs;
     return {
       ...this.#contest,
+      quorum: quorumSize(state.learner.membership.voters.length),
       successor: this.doubt && this.#successor,
       has_caught_up: (application.applied ?? 0) >= inheritedEnd(term),
-      can_rebuild: can_save && can_restart && !isUpgrading(),
+      can_rebuild: can_save && can_restart && !this.#is_uncheckable && !isUpgrading(),
     };
   }
 
   /** Whether a member needs this leader's state, and may have that of entry `saved`. */
   mayOffer(saved: Entry): boolean {
-    const leader = this.doubt === undefined && this.#replay === undefined ? this.#leader_view : undefined;
-    if (leader?.peers.some(({ doubt }) => doubt?.needs_state === true) !== true) return false;
+    const leader = this.doubt === undefined && !this.is_replaying ? this.#leader_view : undefined;
+    if (leader?.peers.some((doubt) => doubt?.needs_state === true) !== true) return false;
     return isCurrent(saved, this.parts.state.learner) && mayOffer(saved, leader);
   }
 
@@ -278,12 +308,16 @@ export class Repair {
       is_challenged: false,
     };
     this.#condemned_run = this.parts.application.runs;
+    this.#challenge = undefined;
     this.#setFinding(finding);
     this.#preserve = () => this.#setAside(draft, finding);
   }
 
   /** The audits of an idle cluster share one entry, and the state may have been edited since the first. */
   #revokeCheckIfEdited({ entry, is_verified, has_difference, reference }: AnnouncedAudit): void {
+    if (this.#checked.is_replayed === true) {
+      this.#checked = { entry: this.#checked.entry, fingerprint: reference };
+    }
     const is_edited = has_difference && !is_verified && reference !== this.#checked.fingerprint;
     if (is_edited && entry <= this.#checked.entry) this.#checked = { entry: entryOf(Math.max(0, entry - 1)) };
   }
@@ -299,7 +333,7 @@ export class Repair {
     if (is_equal) {
       if (note.led_at !== undefined && !this.#leads) storeResult(this.parts, { led_at: undefined });
       this.#checked = { entry, fingerprint: reference };
-      this.#uncheckable_run = undefined;
+      this.#is_uncheckable = false;
     }
     if (finding === undefined) {
       if (note.conceded_at !== undefined) storeResult(this.parts, { conceded_at: undefined });
@@ -423,7 +457,7 @@ export class Repair {
   async #recheck(finding: Finding): Promise<void> {
     const { application, snapshots, log } = this.parts;
     const sample = await this.#sampleRebuilt(finding.entry);
-    const outcome = judgeRebuild(finding, sample?.fingerprint.text ?? '');
+    const outcome = judgeRebuild(finding, sample?.fingerprint.text ?? '', this.#contest.peers);
     const { entry } = finding;
     if (outcome === 'repaired' && sample !== undefined) {
       // It supersedes any snapshot of the wrong state.
@@ -436,8 +470,15 @@ export class Repair {
     if (sample !== undefined) await snapshots.drafts.discard(sample.draft);
     // An unverified snapshot may contain the difference, and would reproduce even a random one.
     const is_from_log = application.start_entry <= this.options.verifiedTo();
-    if (outcome === 'confirmed') {
-      return is_from_log ? this.#confirm({ entry, fingerprint: finding.result }) : this.#leaveUnchecked();
+    if (finding.is_challenged) {
+      const is_unchanged = outcome === 'confirmed' && this.#challenge?.served.entry === entry;
+      const is_restored = !is_unchanged && (await this.#retainServed());
+      const checked =
+        is_from_log && sample !== undefined ? { entry, fingerprint: finding.result } : undefined;
+      if (outcome === 'confirmed' || is_restored) {
+        await this.#dismissChallenge(checked, is_restored);
+        return is_unchanged ? this.#removeSetAside() : undefined;
+      }
     }
     const text =
       `the application's state at entry ${entry} still differs after a rebuild. ` +
@@ -481,7 +522,7 @@ export class Repair {
     const { state, application, recordResponses, log } = this.parts;
     const { runs } = application;
     if (!(await application.mayRestart())) {
-      this.#uncheckable_run = runs;
+      this.#irreplaceable_run = runs;
       return;
     }
     const { term } = state.proposer;
@@ -498,30 +539,64 @@ export class Repair {
       });
     log('error', 'state-differs', text, { entry: end });
     recordResponses();
-    if (is_response) {
-      // A client that retries gets a response only once the replay has reproduced it.
-      application.uncacheResponses(entryOf(end - 1));
-      this.#replay = { end, replaced_run: application.runs };
-    }
+    // A client that retries gets a response only once the replay has reproduced it.
+    if (is_response) application.uncacheResponses(entryOf(end - 1));
+    this.#challenge = {
+      end,
+      is_response,
+      basis: finding.basis,
+      served: draft,
+      replaced_run: application.runs,
+    };
     const challenged = { ...finding, entry: end, result: reference, reference: result, is_challenged: true };
-    // A replay checks the responses by itself, so it needs no finding.
     this.#preserve = () => this.#setAside(draft, is_response ? undefined : challenged);
   }
 
-  /** The challenge of a response has failed once a new process has reproduced that response. */
+  /** The challenge of a response has failed once a new process has reproduced all responses, or gives random ones. */
   #checkReplay(): void {
     const { application } = this.parts;
     const replay = this.#replay;
+    if (replay === undefined && this.#challenge?.is_response === true) {
+      this.#challenge = undefined;
+      application.reassess();
+    }
     if (replay === undefined || this.#preserve !== undefined || application.runs === replay.replaced_run) {
       return;
     }
-    if (application.answers.is_final) this.#replay = undefined;
-    else if (this.doubt === undefined && (application.applied ?? 0) >= replay.end) {
-      this.#replay = undefined;
+    const { verdict } = application.answers;
+    const is_reproduced = verdict === undefined && (application.applied ?? 0) >= replay.served.entry;
+    const is_random = verdict === 'nondeterministic' && !isShared(this.doubt, this.#contest.peers);
+    if (application.answers.is_final && !is_random) this.#challenge = undefined;
+    else if (is_reproduced || is_random) {
       this.#preserve = async () => {
-        await this.#confirm({ entry: replay.end });
+        const is_restored = await this.#retainServed();
+        const checked = { entry: replay.end, is_replayed: true };
+        if (is_reproduced || is_restored) await this.#dismissChallenge(checked, is_restored);
+        this.#challenge = undefined;
         this.#preserve = undefined;
       };
+    }
+  }
+
+  /**
+   * Makes the state that a challenged leader has served its newest snapshot, because a nondeterministic application
+   * has rebuilt another. Resolves to whether that was possible.
+   */
+  async #retainServed(): Promise<boolean> {
+    const { state, snapshots, log } = this.parts;
+    const { drafts, set_aside } = snapshots;
+    const [challenge, file] = [this.#challenge, this.#set_aside];
+    if (challenge?.basis !== basisOf(state) || file === undefined) return false;
+    const { entry, result } = challenge.served;
+    // It would pass for a verified snapshot.
+    if (entry <= this.options.verifiedTo()) return false;
+    if (drafts.is_busy) throw new SkippedError('another snapshot is in progress');
+    try {
+      await drafts.retain(await drafts.save(entry, (path) => set_aside.copy(file, path).then(() => result)));
+      return snapshots.newest === entry;
+    } catch (error) {
+      log('warn', 'snapshot-failed', `cannot save a snapshot of ${file.path}: ${describeError(error)}`);
+      return false;
     }
   }
 
@@ -530,28 +605,36 @@ export class Repair {
     this.#set_aside = undefined;
   }
 
-  async #confirm(checked: CheckedState): Promise<void> {
-    this.#checked = checked;
-    const text = "a rebuild has reproduced the leader's result, so the leader continues";
-    this.parts.log('info', 'state-repaired', text);
-    await this.#endChallenge();
-  }
-
-  /** The followers regain their votes against an unchecked leader, and none adopts its state while they agree. */
-  async #leaveUnchecked(): Promise<void> {
-    const { application, log } = this.parts;
-    this.#checked = { entry: entryOf(0) };
-    this.#uncheckable_run = application.runs;
-    const text =
-      'the leader has no verified snapshot from which to check its state, so a majority must decide';
-    log('warn', 'repair-waits', text);
-    await this.#endChallenge();
-  }
-
-  async #endChallenge(): Promise<void> {
-    await this.#removeSetAside();
-    await this.parts.note.keep({ conceded_at: undefined });
-    await this.#storeFinding(undefined);
+  /**
+   * Returns a challenged leader to service. Without `checked`, its rebuild has proved nothing: no follower adopts its
+   * state, and they regain their votes. `is_restored`: see `#retainServed`.
+   */
+  async #dismissChallenge(checked: CheckedState | undefined, is_restored: boolean): Promise<void> {
+    const { application, note, log } = this.parts;
+    await note.keep({ finding: undefined, conceded_at: undefined });
+    this.#checked = checked ?? { entry: entryOf(0) };
+    this.#is_uncheckable = checked === undefined;
+    this.#challenge = undefined;
+    if (is_restored) {
+      this.#condemned_run = application.runs;
+      application.answers.clear();
+      application.rebuild();
+    }
+    this.#setFinding(undefined);
+    if (checked === undefined) {
+      log(
+        'warn',
+        'repair-waits',
+        "cannot check the leader's state, because it has no verified snapshot to rebuild from",
+      );
+    } else {
+      log(
+        'info',
+        'state-repaired',
+        "a rebuild does not give the other nodes' result, so the leader keeps its state",
+      );
+    }
+    if (is_restored) await this.#removeSetAside();
   }
 
   async #adopt(least: Entry): Promise<void> {

@@ -5,9 +5,9 @@ import type { Entry } from '../../core/types/ids.js';
 export interface Auditor {
   /** The application receives no entry from this one on. */
   readonly limit: Entry | undefined;
-  /** Whether its state has differed, and no audit has found it equal since. */
+  /** Whether its state has differed or is being checked, and no audit has found it equal since. */
   readonly has_finding: boolean;
-  /** Whether this node still runs the process whose state an audit has found wrong. */
+  /** Whether this node still runs a process whose state a repair is replacing. */
   readonly is_condemned: boolean;
   /** The entry at which its state or its response differs, if it must not serve clients for that reason. */
   readonly differs_at: Entry | undefined;

@@ -238,7 +238,9 @@ function respondFromEntry(
   if (answers.cache.has(entry)) {
     return sendResponse(agent, out, connection, request, entry, answers.cache.get(entry));
   }
-  if (entry < answers.answered) return failEvicted(agent, out, connection, request, entry);
+  // The repair of a state in doubt may produce the response again.
+  const is_lost = entry < answers.answered && answers.is_doubted !== true;
+  if (is_lost) return failEvicted(agent, out, connection, request, entry);
   if (echoes(agent)) respond(agent, out, connection, request, entry, executed.value);
   else awaitEntry(agent, out, connection, executed, entry);
 }

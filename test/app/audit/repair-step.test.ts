@@ -7,7 +7,7 @@ import {
   type RepairView,
 } from '../../../src/app/audit/repair-step.js';
 import { agentIndex, entry } from '../../../src/core/types/ids.js';
-import type { AuditPart, Doubt } from '../../../src/core/types/message.js';
+import type { Doubt } from '../../../src/core/types/message.js';
 import type { Finding } from '../../../src/journal/application-metadata.js';
 
 const FINDING: Finding = {
@@ -32,15 +32,12 @@ const REPRODUCED: Doubt = {
   needs_state: true,
 };
 
-const STATE_REPRODUCED: Doubt = { ...REPRODUCED, is_response: false, result: 'sqlite:same:' };
-
-const PART = { id: 'a', is_pending: false, fingerprint: 'sqlite:same:', cost_ms: 1, is_slow: false };
+const STATE_REPRODUCED: Doubt = { ...REPRODUCED, is_response: false, result: 'sqlite:right:' };
 
 /** A leader of three voters, whose reachable followers have these doubts. */
 function leaderWith(doubts: readonly (Doubt | undefined)[], more: Partial<LeaderView> = {}): LeaderView {
-  const peers = doubts.map((doubt) => ({ doubt }));
   return {
-    peers,
+    peers: doubts,
     quorum: 2,
     checked_to: entry(5),
     has_all_votes: true,
@@ -57,50 +54,38 @@ function stepOf(view: Partial<RepairView>): string {
 }
 
 describe('the next step of a repair', () => {
-  describe('if the followers have differed in separate audits', () => {
-    const later = { ...REPRODUCED, end: entry(20), result: 'later' };
-    const leaderAfter = (other: Partial<AuditPart>, more: Partial<LeaderView> = {}): LeaderView => {
-      const peers = [
-        { doubt: REPRODUCED, part: PART },
-        { doubt: later, part: { ...PART, ...other } },
-      ];
-      return leaderWith([], { peers, ...more });
+  it('rebuilds the leader to the later entry if the followers have differed in separate audits', () => {
+    const later = { ...STATE_REPRODUCED, end: entry(20), result: 'sqlite:later:' };
+    const sound = {
+      finding: undefined,
+      doubt: undefined,
+      is_as_adopted: false,
+      basis: entry(1),
+      offer: entry(0),
     };
-
-    it('rebuilds the leader to the later entry once they have agreed in one audit', () => {
-      const sound = { finding: undefined, doubt: undefined, is_as_adopted: false };
-      const step = nextRepairStep({ ...sound, basis: entry(1), offer: entry(0), leader: leaderAfter({}) });
-      expect(step).to.deep.equal({ type: 'concede', challenge: later });
-    });
-
-    for (const [title, leader] of Object.entries({
-      'they differ from each other': leaderAfter({ fingerprint: 'sqlite:third:' }),
-      'they have had no audit in common': leaderAfter({ id: 'b' }),
-      'its state was verified against the first': leaderAfter({}, { checked_to: entry(10) }),
-    })) {
-      it(`leaves the leader alone if ${title}`, () => expect(stepOf({ leader })).to.equal('wait'));
-    }
+    const step = nextRepairStep({ ...sound, leader: leaderWith([STATE_REPRODUCED, later]) });
+    expect(step).to.deep.equal({ type: 'concede', challenge: later });
+    expect(stepOf({ leader: leaderWith([STATE_REPRODUCED, later], { checked_to: entry(10) }) })).to.equal(
+      'wait',
+    );
   });
 
-  describe('if a rebuild has changed the state of the other follower', () => {
-    const stepBeside = (doubt: Doubt, fingerprint: string): string => {
-      const peers = [
-        { doubt: STATE_REPRODUCED, part: PART },
-        { doubt, part: { ...PART, fingerprint } },
-      ];
-      return stepOf({ leader: leaderWith([], { peers }) });
-    };
-    const unexplained = { ...STATE_REPRODUCED, stage: 'unexplained' } as const;
-
-    it('rebuilds the leader once the two agree in an audit', () => {
-      expect(stepBeside(unexplained, '')).to.equal('wait');
-      expect(stepBeside(unexplained, PART.fingerprint)).to.equal('concede');
+  for (const [title, doubts] of Object.entries({
+    'have reproduced different states': [STATE_REPRODUCED, { ...STATE_REPRODUCED, result: 'sqlite:third:' }],
+    'have reproduced different responses': [REPRODUCED, { ...REPRODUCED, result: 'third' }],
+    'include one whose rebuild has changed its state': [
+      STATE_REPRODUCED,
+      { ...STATE_REPRODUCED, stage: 'unexplained' },
+    ],
+    'include one whose rebuild has given the same response': [
+      REPRODUCED,
+      { ...REPRODUCED, stage: 'unexplained' },
+    ],
+  } as const)) {
+    it(`rebuilds the leader if the followers ${title}`, () => {
+      expect(stepOf({ leader: leaderWith(doubts) })).to.equal('concede');
     });
-
-    it('does not count a follower whose responses are random', () => {
-      expect(stepBeside({ ...unexplained, is_response: true }, PART.fingerprint)).to.equal('wait');
-    });
-  });
+  }
 
   it('rebuilds the leader if all its followers have reproduced one result', () => {
     expect(stepOf({ leader: leaderWith([REPRODUCED, REPRODUCED]) })).to.equal('concede');
@@ -109,7 +94,11 @@ describe('the next step of a repair', () => {
 
   for (const [title, leader] of Object.entries({
     'a follower agrees with it': leaderWith([REPRODUCED, undefined]),
-    'the followers have different results': leaderWith([REPRODUCED, { ...REPRODUCED, result: 'third' }]),
+    'a follower is still rebuilding': leaderWith([REPRODUCED, { ...REPRODUCED, stage: 'rebuilding' }]),
+    'a follower gives random responses': leaderWith([
+      REPRODUCED,
+      { ...REPRODUCED, stage: 'unexplained', result: 'third' },
+    ]),
     'the followers have rebuilt from unverified snapshots': leaderWith([
       { ...REPRODUCED, may_challenge: false },
     ]),
@@ -166,36 +155,6 @@ describe("the offer of a leader's state", () => {
     expect(mayOffer(entry(12), leaderWith(doubts))).to.equal(true);
   });
 
-  it('is made if the followers have reproduced different results, once all voters have taken part', () => {
-    const doubts = [REPRODUCED, { ...REPRODUCED, result: 'third' }];
-    expect(mayOffer(entry(12), leaderWith(doubts, { has_all_votes: false }))).to.equal(false);
-    expect(mayOffer(entry(12), leaderWith(doubts))).to.equal(true);
-  });
-
-  describe('beside a follower that has reproduced its state', () => {
-    const unexplained = { ...STATE_REPRODUCED, stage: 'unexplained' } as const;
-    const mayOfferBeside = (doubt: Doubt | undefined, part: Partial<AuditPart>): boolean => {
-      const peers = [
-        { doubt: STATE_REPRODUCED, part: PART },
-        { doubt, part: { ...PART, fingerprint: 'sqlite:third:', ...part } },
-      ];
-      return mayOffer(entry(12), leaderWith([], { peers }));
-    };
-
-    it('is made if the other follower differs from that one after its own rebuild', () => {
-      expect(mayOfferBeside(unexplained, {})).to.equal(true);
-    });
-
-    for (const [title, doubt, part] of [
-      ['has yet to report its doubt', undefined, {}],
-      ['has not been compared since its rebuild', unexplained, { fingerprint: '' }],
-      ['has taken part in another audit', unexplained, { id: 'b' }],
-      ['has a file that cannot be compared', unexplained, { fingerprint: 'bytes:third:' }],
-    ] as const) {
-      it(`waits if the other follower ${title}`, () => expect(mayOfferBeside(doubt, part)).to.equal(false));
-    }
-  });
-
   it('is made for a verified state, and to a nondeterministic follower', () => {
     expect(mayOffer(entry(12), leaderWith([REPRODUCED], { checked_to: entry(12) }))).to.equal(true);
     expect(mayOffer(entry(12), leaderWith([{ ...REPRODUCED, stage: 'unexplained' }]))).to.equal(true);
@@ -209,6 +168,15 @@ describe('the outcome of a rebuild', () => {
     expect(judgeRebuild(FINDING, 'sqlite:third:')).to.equal('unexplained');
     expect(judgeRebuild(FINDING, '')).to.equal('unexplained');
     expect(judgeRebuild({ ...FINDING, is_challenged: true }, 'sqlite:own:')).to.equal('confirmed');
+  });
+
+  it('is a repair if a challenged leader matches any member that has reproduced its state at that entry', () => {
+    const challenged = { ...FINDING, is_challenged: true };
+    expect(judgeRebuild(challenged, 'sqlite:right:', [undefined, STATE_REPRODUCED])).to.equal('repaired');
+    expect(judgeRebuild(challenged, 'sqlite:right:', [{ ...STATE_REPRODUCED, end: entry(9) }])).to.equal(
+      'unexplained',
+    );
+    expect(judgeRebuild(FINDING, 'sqlite:right:', [STATE_REPRODUCED])).to.equal('unexplained');
   });
 
   it('is a repair if a damaged database has become intact', () => {

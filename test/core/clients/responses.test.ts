@@ -83,6 +83,14 @@ describe('core, application responses (spec.md, "Responses")', () => {
     expect(one.client(2, query(0)).replyTexts(2)).to.deep.equal(['0: compacted']);
   });
 
+  it('lets a retry wait for a response that a repair has removed from the cache', () => {
+    const one = withApp().log('x', 1);
+    respond(one, 0, 'wrong').step({ type: 'app-doubted', is_doubted: true, from: entry(0) });
+    expect(one.client(1, ask(1, 'x')).replyTexts()).to.be.empty;
+    one.step({ type: 'app-detached', expected: true }).step(attached());
+    expect(respond(one, 0, 'right').replyTexts()).to.deep.equal(['1: right at 0']);
+  });
+
   it('responds to a retry with the first response', () => {
     const one = withApp().log('x', 1);
     respond(one, 0, 'first');

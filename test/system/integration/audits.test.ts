@@ -344,6 +344,49 @@ describe('integration: audits', function () {
     await expectEqualAfterWrites(all, { ann: 1, bob: 1 });
   });
 
+  it('repairs an edited leader although a follower was edited too, and responses have revealed both', async () => {
+    const all = await audited();
+    const { leader, follower } = await all.roles();
+    edit(leader);
+    execute(follower, "update balances set amount = 700 where name = 'ann'");
+    expect((await all.client().request('add ann')).value).to.equal('901');
+    await problemAt(follower, ({ code }) => code === 'state-set-aside');
+    await leader.until('a rewrite', ({ ready, audit }) => ready && audit?.doubt === null);
+    await expectDatabases(all, { ann: 2, bob: 1 });
+  });
+
+  it('repairs an edited leader although a follower computes another state', async () => {
+    const all = await audited();
+    const { leader, followers } = await all.roles();
+    edit(leader);
+    await all.client().request(`on ${databaseOf(followers[0]!)} touch cy`);
+    expect(await audit(all)).to.include({ code: 1, result: 'different' });
+    await leader.until('a repair', ({ audit }) => audit?.repairs === 1);
+    await expectEqualAfterWrites(all, { ann: 1, bob: 1 });
+  });
+
+  for (const challenge of ['response', 'state']) {
+    it(`returns a leader to its random state after one check of a challenged ${challenge}`, async () => {
+      const all = await audited();
+      const { leader, followers } = await all.roles();
+      const client = all.client();
+      const on_leader = `on ${databaseOf(leader)}`;
+      // Followers that agree with each other would outvote the leader.
+      await client.request('local di');
+      await client.request(`${on_leader} random cy`);
+      const cy = await eventually('a commit', () => balancesIn(databaseOf(leader))['cy']);
+      await (challenge === 'state' ? audit(all) : client.request(`${on_leader} add ann`));
+      await leader.process.logged('state-repaired');
+      for (const node of followers) {
+        await node.until('an adoption', ({ audit }) => audit?.doubt?.stage === 'adopted');
+      }
+      const ann = challenge === 'state' ? 1 : 2;
+      await expectEqualAfterWrites(all, { ann, bob: 1, cy, di: crc32(databaseOf(leader)) });
+      expect(leader.process.log('state-differs')).to.have.length(1);
+      expect((await leader.status())?.audit?.set_aside).to.deep.equal([]);
+    });
+  }
+
   it("gives the followers the leader's state if each node reproduces its own", async () => {
     const all = await audited();
     const { leader, followers } = await all.roles();
@@ -352,7 +395,7 @@ describe('integration: audits', function () {
     for (const node of followers) {
       await node.until('an adoption', ({ audit }) => audit?.doubt?.stage === 'adopted');
     }
-    expect(leader.process.log('state-differs')).to.deep.equal([]);
+    expect((await leader.status())?.audit).to.deep.include({ doubt: null, set_aside: [] });
     await expectEqualAfterWrites(all, { ann: 1, bob: 1, cy: crc32(databaseOf(leader)) });
   });
 
