@@ -90,6 +90,15 @@ describe("the simulator's checkers", () => {
       expect(() => votes.fold(2, { ...promise, generation: 0 })).to.throw('2 owner');
     });
 
+    it('ignores the generation of a forged campaign for a round that its owner uses later', () => {
+      const used = { verdict: 'used', round: round(2), entry: entry(0) } as const;
+      const promise = { ...used, verdict: 'promised', owner: agentIndex(0) } as const;
+      votes.fold(1, promise);
+      votes.fold(0, used);
+      votes.fold(0, { ...promise, generation: 1 });
+      expect(() => votes.fold(2, { ...promise, generation: 2 })).to.throw('2 owner');
+    });
+
     it('rejects a learned value that is not chosen', () => {
       const record = { verdict: 'learnt', entry: entry(0), peer: agentIndex(1), decree: decree(1) } as const;
       expect(() => votes.fold(0, record)).to.throw('6 chosen');

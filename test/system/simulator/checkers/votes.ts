@@ -101,6 +101,8 @@ export class Votes {
         mustHold(record.round > disk.highest_used, '4 used', () => `node ${node} uses ${record.round} again`);
         disk.used.add(record.round);
         disk.highest_used = record.round;
+        // The node has sent no Prepare for this round yet, so any earlier one was forged by the packet fuzzer.
+        this.#campaigns.get(record.round)?.delete(node);
         return;
       case 'promised':
         this.#noteCampaign(record.round, record.owner, record.generation);
