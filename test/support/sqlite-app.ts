@@ -5,9 +5,11 @@
  *     touch NAME    the same, but returns "ok"
  *     random NAME   stores a random balance, and returns "ok"
  *     local NAME    stores a balance that depends on the node, and returns "ok"
+ *     clock NAME    adds and returns the next number of FILE.clock, whose last one repeats
  *     on FILE ...   executes the rest only with that database, and otherwise returns "ok"
  */
 import { randomInt } from 'node:crypto';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { backup, DatabaseSync } from 'node:sqlite';
 import { crc32 } from 'node:zlib';
 import { runApp } from '../../clients/typescript/app.js';
@@ -19,14 +21,26 @@ db.exec(`pragma journal_mode = wal; pragma synchronous = off;
   create table if not exists balances (name text primary key, amount integer);
   create table if not exists paxosd (id integer primary key, token text)`);
 
+function readClock(): number {
+  const [first, ...later] = readFileSync(`${FILE}.clock`, 'utf8').split(' ');
+  if (later.length > 0) writeFileSync(`${FILE}.clock`, later.join(' '));
+  return Number(first);
+}
+
+const AMOUNTS: Record<string, () => number> = {
+  random: () => randomInt(2 ** 40),
+  local: () => crc32(FILE),
+  clock: readClock,
+};
+
 function handle(value: string): string {
-  const [command, name = '', ...rest] = value.split(' ');
+  const [command = '', name = '', ...rest] = value.split(' ');
   if (command === 'on') return name === FILE ? handle(rest.join(' ')) : 'ok';
-  const amount = { random: randomInt(2 ** 40), local: crc32(FILE) }[command ?? ''] ?? 1;
+  const amount = AMOUNTS[command]?.() ?? 1;
   const sql =
     'insert into balances values (?1, ?2) on conflict do update set amount = amount + ?2 returning amount';
   const [row] = db.prepare(sql).all(name, amount);
-  return command === 'add' ? String(row?.['amount']) : 'ok';
+  return command === 'add' || command === 'clock' ? String(row?.['amount']) : 'ok';
 }
 
 /** Copies pages, so a damaged one reaches the snapshot. A new connection has none of them in its cache. */

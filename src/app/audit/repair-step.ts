@@ -7,7 +7,7 @@
  * - A leader offers its state only if that is verified, or no member can show that another follows from the log.
  *   It waits for a voter that could break a tie.
  * - Responses are voided without the operator only if the member that sent them has rebuilt its state, and now
- *   gives the response that another member gives.
+ *   gives a response that more members share than contradict.
  */
 import type { AgentIndex, Entry } from '../../core/types/ids.js';
 import type { Doubt } from '../../core/types/message.js';
@@ -88,52 +88,70 @@ function isSameResult(one: Doubt, other: Doubt): boolean {
   return other.end === one.end && other.result === one.result;
 }
 
+export type Contest = Pick<LeaderView, 'peers' | 'checked_to' | 'has_all_votes'>;
+
+/** The doubts about entries that the leader's last check does not cover. */
+function openDoubts({ peers, checked_to }: Contest): Doubt[] {
+  return peers.flatMap((doubt) => (doubt !== undefined && doubt.end > checked_to ? doubt : []));
+}
+
+/** Whether `other` has given changing responses, of which the last is not the result of `one`. */
+function isRandomBeside(one: Doubt, other: Doubt): boolean {
+  return other.is_response && other.stage === 'unexplained' && !isSameResult(one, other);
+}
+
+/** A response that has merely happened to repeat, such as a clock reading in seconds, is no challenge. */
+function isChallenge(doubt: Doubt, doubts: readonly Doubt[]): boolean {
+  if (doubt.stage !== 'reproduced' || !doubt.may_challenge) return false;
+  return !doubt.is_response || !doubts.some((other) => isRandomBeside(doubt, other));
+}
+
 /**
- * A leader can return to its state after a futile rebuild, so the followers need not agree. After a replay that gives
- * other responses it may not, so a member whose responses seem random counts only if it shares the result.
+ * The latest challenge, once a majority, or every other member, still differs after a rebuild. They need not agree,
+ * because the leader returns to its state if the challenge fails.
  */
-function supports(challenge: Doubt, other: Doubt): boolean {
-  if (other.stage === 'rebuilding') return false;
-  return !challenge.is_response || other.stage === 'reproduced' || isSameResult(challenge, other);
+function challengeOf(leader: LeaderView): Doubt | undefined {
+  const rebuilt = openDoubts(leader).filter(({ stage }) => stage !== 'rebuilding');
+  if (rebuilt.length < Math.min(leader.quorum, leader.peers.length)) return undefined;
+  return rebuilt.sort((a, b) => b.end - a.end).find((doubt) => isChallenge(doubt, rebuilt));
 }
 
-/** The latest result that a member has reproduced, if a majority, or every other member, differs from the leader. */
-function challengeOf({ peers, quorum, checked_to }: LeaderView): Doubt | undefined {
-  const doubts = peers
-    .flatMap((doubt) => doubt ?? [])
-    .filter(({ end }) => end > checked_to)
-    .sort((a, b) => b.end - a.end);
-  return doubts.find((doubt) => {
-    if (doubt.stage !== 'reproduced' || !doubt.may_challenge) return false;
-    const support = doubts.filter((other) => supports(doubt, other));
-    return support.length >= quorum || support.length === peers.length;
-  });
-}
+/**
+ * What the other members show about a response that still differs after a restart.
+ * - `shared`: it follows from the log, so the response that was sent was wrong.
+ * - `random`: the application is nondeterministic, or every machine differs.
+ */
+export type ReplayOutcome = 'shared' | 'random' | 'undecided';
 
-/** Whether another member has had the same result. */
-export function isShared(own: Doubt | undefined, peers: LeaderView['peers']): boolean {
-  return own !== undefined && peers.some((doubt) => doubt !== undefined && isSameResult(own, doubt));
+export function judgeReplay(own: Doubt, peers: LeaderView['peers']): ReplayOutcome {
+  const others = peers.flatMap((doubt) =>
+    doubt?.is_response === true && doubt.stage !== 'rebuilding' ? doubt : [],
+  );
+  const alike = others.filter((other) => isSameResult(own, other));
+  const contrary = others.filter(
+    (other) => (other.end === own.end && other.result !== own.result) || isRandomBeside(own, other),
+  );
+  if (alike.length > 0) return alike.length > contrary.length ? 'shared' : 'undecided';
+  return contrary.length > 0 || own.stage === 'unexplained' ? 'random' : 'undecided';
 }
 
 function isConceded(own: Doubt, peers: LeaderView['peers']): boolean {
-  if (!own.is_response || own.stage !== 'reproduced') return false;
+  if (!own.is_response || own.stage !== 'reproduced' || judgeReplay(own, peers) !== 'shared') return false;
   const alike = peers.flatMap((doubt) =>
     doubt?.stage === 'reproduced' && isSameResult(own, doubt) ? doubt : [],
   );
   return alike.length > 0 && [own, ...alike].some(({ concedes }) => concedes);
 }
 
-export type Contest = Pick<LeaderView, 'peers' | 'checked_to' | 'has_all_votes'>;
-
 /** Whether another member's state may yet prevail over this node's. */
-export function isContested({ peers, checked_to, has_all_votes }: Contest): boolean {
-  return peers.some((doubt) => {
-    if (doubt === undefined || doubt.end <= checked_to) return false;
-    return (
+export function isContested(contest: Contest): boolean {
+  const doubts = openDoubts(contest);
+  return doubts.some(
+    (doubt) =>
       doubt.stage === 'rebuilding' ||
-      (doubt.stage === 'reproduced' && (doubt.may_challenge || !has_all_votes))
-    );
-  });
+      (doubt.stage === 'reproduced' && !contest.has_all_votes) ||
+      isChallenge(doubt, doubts),
+  );
 }
 
 /** Whether a sound leader may offer its snapshot of entry `saved`. */

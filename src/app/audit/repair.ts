@@ -28,8 +28,8 @@ import { compare, differingParts, type Comparison } from './fingerprint-text.js'
 import { basisOf, peerAudits, storeResult, type AuditParts } from './parts.js';
 import {
   isContested,
-  isShared,
   judgeRebuild,
+  judgeReplay,
   mayOffer,
   nextRepairStep,
   type Contest,
@@ -72,6 +72,8 @@ interface Challenge {
   readonly end: Entry;
   readonly is_response: boolean;
   readonly basis: Entry;
+  /** The other members' doubts when it began, because they may restart meanwhile. */
+  readonly peers: LeaderView['peers'];
   /** The state that clients have seen. Its file is the one that is set aside. */
   readonly served: Pick<AuditDraft, 'entry' | 'result'>;
   /** The run of the application that had this state. */
@@ -98,7 +100,7 @@ export class Repair {
   #contested_after: CheckedState | undefined;
   /** A run whose files have been replaced, so that a rebuild would run other code. */
   #irreplaceable_run: number | undefined;
-  /** Whether a rebuild has proved nothing, for lack of a verified snapshot. */
+  /** Whether a rebuild has proved nothing, as from an unverified snapshot. Another would not either. */
   #is_uncheckable = false;
   /** See `DoubtInputs`. */
   #differs_again = false;
@@ -521,6 +523,7 @@ export class Repair {
   async #concede({ end, is_response, result, reference }: Doubt): Promise<void> {
     const { state, application, recordResponses, log } = this.parts;
     const { runs } = application;
+    const { peers } = this.#contest;
     if (!(await application.mayRestart())) {
       this.#irreplaceable_run = runs;
       return;
@@ -545,6 +548,7 @@ export class Repair {
       end,
       is_response,
       basis: finding.basis,
+      peers,
       served: draft,
       replaced_run: application.runs,
     };
@@ -552,7 +556,7 @@ export class Repair {
     this.#preserve = () => this.#setAside(draft, is_response ? undefined : challenged);
   }
 
-  /** The challenge of a response has failed once a new process has reproduced all responses, or gives random ones. */
+  /** The challenge of a response has failed unless a new process gives another one, which the followers share. */
   #checkReplay(): void {
     const { application } = this.parts;
     const replay = this.#replay;
@@ -563,19 +567,22 @@ export class Repair {
     if (replay === undefined || this.#preserve !== undefined || application.runs === replay.replaced_run) {
       return;
     }
-    const { verdict } = application.answers;
-    const is_reproduced = verdict === undefined && (application.applied ?? 0) >= replay.served.entry;
-    const is_random = verdict === 'nondeterministic' && !isShared(this.doubt, this.#contest.peers);
-    if (application.answers.is_final && !is_random) this.#challenge = undefined;
-    else if (is_reproduced || is_random) {
-      this.#preserve = async () => {
-        const is_restored = await this.#retainServed();
-        const checked = { entry: replay.end, is_replayed: true };
-        if (is_reproduced || is_restored) await this.#dismissChallenge(checked, is_restored);
-        this.#challenge = undefined;
-        this.#preserve = undefined;
-      };
+    const { doubt } = this;
+    const has_ended =
+      doubt === undefined ? (application.applied ?? 0) >= replay.served.entry : application.answers.is_final;
+    if (!has_ended) return;
+    const outcome = doubt && judgeReplay(doubt, replay.peers);
+    if (outcome === 'shared') {
+      this.#challenge = undefined;
+      return;
     }
+    this.#preserve = async () => {
+      const is_restored = await this.#retainServed();
+      const checked = outcome === 'undecided' ? undefined : { entry: replay.end, is_replayed: true };
+      if (doubt === undefined || is_restored) await this.#dismissChallenge(checked, is_restored);
+      this.#challenge = undefined;
+      this.#preserve = undefined;
+    };
   }
 
   /**
@@ -625,7 +632,7 @@ export class Repair {
       log(
         'warn',
         'repair-waits',
-        "cannot check the leader's state, because it has no verified snapshot to rebuild from",
+        "a rebuild can neither confirm nor refute the leader's state, so every node keeps its own",
       );
     } else {
       log(

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import {
   judgeRebuild,
+  judgeReplay,
   mayOffer,
   nextRepairStep,
   type LeaderView,
@@ -119,6 +120,14 @@ describe('the next step of a repair', () => {
     );
   });
 
+  it('voids no response on a chance match with one of two followers', () => {
+    const peers = [
+      { ...REPRODUCED, concedes: true },
+      { ...REPRODUCED, result: 'third' },
+    ];
+    expect(stepOf({ doubt: REPRODUCED, leader: leaderWith(peers) })).to.equal('wait');
+  });
+
   it('prefers a leader that is not in doubt to a rewrite', () => {
     const leader = leaderWith([REPRODUCED, undefined], { successor: agentIndex(2) });
     expect(stepOf({ doubt: { ...REPRODUCED, concedes: true }, leader })).to.equal('transfer');
@@ -158,6 +167,25 @@ describe("the offer of a leader's state", () => {
   it('is made for a verified state, and to a nondeterministic follower', () => {
     expect(mayOffer(entry(12), leaderWith([REPRODUCED], { checked_to: entry(12) }))).to.equal(true);
     expect(mayOffer(entry(12), leaderWith([{ ...REPRODUCED, stage: 'unexplained' }]))).to.equal(true);
+  });
+});
+
+describe('the outcome of a replay with another response', () => {
+  const third = { ...REPRODUCED, result: 'third' };
+  const later = { ...third, end: entry(20) };
+
+  for (const [outcome, title, peers] of [
+    ['shared', 'the followers have the same', [REPRODUCED, REPRODUCED]],
+    ['shared', 'one has the same, and the other has differed later', [REPRODUCED, later]],
+    ['undecided', 'one has the same, and the other a third', [REPRODUCED, third]],
+    ['undecided', 'both have differed only later', [later, later]],
+    ['random', 'both have a third', [third, third]],
+  ] as const) {
+    it(`is "${outcome}" if ${title}`, () => expect(judgeReplay(REPRODUCED, peers)).to.equal(outcome));
+  }
+
+  it('is "random" if its own responses change', () => {
+    expect(judgeReplay({ ...REPRODUCED, stage: 'unexplained' }, [later])).to.equal('random');
   });
 });
 

@@ -1,4 +1,4 @@
-import { closeSync, openSync, readdirSync, rmSync, writeSync } from 'node:fs';
+import { closeSync, openSync, readdirSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { crc32 } from 'node:zlib';
@@ -386,6 +386,45 @@ describe('integration: audits', function () {
       expect((await leader.status())?.audit?.set_aside).to.deep.equal([]);
     });
   }
+
+  describe('if a response is a coarse clock reading', () => {
+    /** Each text has the readings of the successive runs of one node. The leader's is the first, and begins with 1. */
+    async function afterReadings(...readings: string[]): Promise<Cluster> {
+      const all = await audited();
+      const { leader, followers } = await all.roles();
+      for (const [i, node] of [leader, ...followers].entries()) {
+        writeFileSync(`${databaseOf(node)}.clock`, readings[i]!);
+      }
+      expect((await all.client().request('clock cy')).value).to.equal('1');
+      return all;
+    }
+
+    for (const [title, readings] of Object.entries({
+      "the leader's replay gives yet another": ['1 4', '2', '3'],
+      'only one follower repeats its own': ['1 5', '2', '3 4'],
+    })) {
+      it(`gives every node the one that the client has received if ${title}`, async () => {
+        const all = await afterReadings(...readings);
+        const count = async (): Promise<number> => {
+          const statuses = await Promise.all(all.nodes.map((node) => node.status()));
+          return statuses.filter((status) => status?.audit?.doubt?.stage === 'adopted').length;
+        };
+        await eventually('two adoptions', async () => {
+          await audit(all);
+          return (await count()) === 2 || undefined;
+        });
+        await expectEqualAfterWrites(all, { ann: 1, bob: 1, cy: 1 });
+      });
+    }
+
+    it("keeps the one that the client has received if the leader's replay matches one follower", async () => {
+      const all = await afterReadings('1 3', '2', '3');
+      await eventually('the end of the challenge', () =>
+        all.nodes.find((node) => node.process.log('repair-waits').length > 0),
+      );
+      expect((await all.client().request('add cy')).value).to.equal('2');
+    });
+  });
 
   it("gives the followers the leader's state if each node reproduces its own", async () => {
     const all = await audited();
