@@ -18,7 +18,7 @@ export const AUDIT_MUTANTS = {
   challenge_is_ignored: [
     'A leader offers its state to followers that have reproduced another.',
     ['app/audit/repair-step', 'const challenge = leader.can_rebuild', '$& && !$on'],
-    ['app/audit/repair-step', 'const doubts = openDoubts(contest);', '$& if ($on) return false;'],
+    ['app/audit/repair-step', 'return openDoubts(contest).some(', 'if ($on) return false; $&'],
   ],
   repair_destroys_state: [
     'A state is replaced without being set aside.',

@@ -95,15 +95,8 @@ function openDoubts({ peers, checked_to }: Contest): Doubt[] {
   return peers.flatMap((doubt) => (doubt !== undefined && doubt.end > checked_to ? doubt : []));
 }
 
-/** Whether `other` has given changing responses, of which the last is not the result of `one`. */
-function isRandomBeside(one: Doubt, other: Doubt): boolean {
-  return other.is_response && other.stage === 'unexplained' && !isSameResult(one, other);
-}
-
-/** A response that has merely happened to repeat, such as a clock reading in seconds, is no challenge. */
-function isChallenge(doubt: Doubt, doubts: readonly Doubt[]): boolean {
-  if (doubt.stage !== 'reproduced' || !doubt.may_challenge) return false;
-  return !doubt.is_response || !doubts.some((other) => isRandomBeside(doubt, other));
+function isChallenge({ stage, may_challenge }: Doubt): boolean {
+  return stage === 'reproduced' && may_challenge;
 }
 
 /**
@@ -113,7 +106,7 @@ function isChallenge(doubt: Doubt, doubts: readonly Doubt[]): boolean {
 function challengeOf(leader: LeaderView): Doubt | undefined {
   const rebuilt = openDoubts(leader).filter(({ stage }) => stage !== 'rebuilding');
   if (rebuilt.length < Math.min(leader.quorum, leader.peers.length)) return undefined;
-  return rebuilt.sort((a, b) => b.end - a.end).find((doubt) => isChallenge(doubt, rebuilt));
+  return rebuilt.sort((a, b) => b.end - a.end).find(isChallenge);
 }
 
 /**
@@ -129,29 +122,23 @@ export function judgeReplay(own: Doubt, peers: LeaderView['peers']): ReplayOutco
   );
   const alike = others.filter((other) => isSameResult(own, other));
   const contrary = others.filter(
-    (other) => (other.end === own.end && other.result !== own.result) || isRandomBeside(own, other),
+    (other) => !alike.includes(other) && (other.end === own.end || other.stage === 'unexplained'),
   );
-  if (alike.length > 0) return alike.length > contrary.length ? 'shared' : 'undecided';
-  return contrary.length > 0 || own.stage === 'unexplained' ? 'random' : 'undecided';
+  const is_steady = own.stage === 'reproduced';
+  if (alike.length > 0) return is_steady && alike.length > contrary.length ? 'shared' : 'undecided';
+  return is_steady && contrary.length === 0 ? 'undecided' : 'random';
 }
 
 function isConceded(own: Doubt, peers: LeaderView['peers']): boolean {
-  if (!own.is_response || own.stage !== 'reproduced' || judgeReplay(own, peers) !== 'shared') return false;
-  const alike = peers.flatMap((doubt) =>
-    doubt?.stage === 'reproduced' && isSameResult(own, doubt) ? doubt : [],
-  );
-  return alike.length > 0 && [own, ...alike].some(({ concedes }) => concedes);
+  if (!own.is_response || judgeReplay(own, peers) !== 'shared') return false;
+  return [own, ...peers].some((doubt) => doubt?.concedes === true && isSameResult(own, doubt));
 }
 
 /** Whether another member's state may yet prevail over this node's. */
 export function isContested(contest: Contest): boolean {
-  const doubts = openDoubts(contest);
-  return doubts.some(
-    (doubt) =>
-      doubt.stage === 'rebuilding' ||
-      (doubt.stage === 'reproduced' && !contest.has_all_votes) ||
-      isChallenge(doubt, doubts),
-  );
+  const isAwaited = (doubt: Doubt): boolean =>
+    doubt.stage === 'rebuilding' || (doubt.stage === 'reproduced' && !contest.has_all_votes);
+  return openDoubts(contest).some((doubt) => isAwaited(doubt) || isChallenge(doubt));
 }
 
 /** Whether a sound leader may offer its snapshot of entry `saved`. */

@@ -478,6 +478,8 @@ export class Repair {
       const checked =
         is_from_log && sample !== undefined ? { entry, fingerprint: finding.result } : undefined;
       if (outcome === 'confirmed' || is_restored) {
+        // The followers regain their votes, because their states follow from verified snapshots.
+        if (checked === undefined) this.#checked = { entry: entryOf(0) };
         await this.#dismissChallenge(checked, is_restored);
         return is_unchanged ? this.#removeSetAside() : undefined;
       }
@@ -613,13 +615,13 @@ export class Repair {
   }
 
   /**
-   * Returns a challenged leader to service. Without `checked`, its rebuild has proved nothing: no follower adopts its
-   * state, and they regain their votes. `is_restored`: see `#retainServed`.
+   * Returns a challenged leader to service. Without `checked`, its rebuild has proved nothing, so no follower adopts
+   * its state. `is_restored`: see `#retainServed`.
    */
   async #dismissChallenge(checked: CheckedState | undefined, is_restored: boolean): Promise<void> {
     const { application, note, log } = this.parts;
     await note.keep({ finding: undefined, conceded_at: undefined });
-    this.#checked = checked ?? { entry: entryOf(0) };
+    this.#checked = checked ?? this.#checked;
     this.#is_uncheckable = checked === undefined;
     this.#challenge = undefined;
     if (is_restored) {
@@ -632,7 +634,7 @@ export class Repair {
       log(
         'warn',
         'repair-waits',
-        "a rebuild can neither confirm nor refute the leader's state, so every node keeps its own",
+        'a rebuild can neither confirm nor refute the leader\'s state, so every node keeps its own. If the difference remains, look for nondeterminism with "paxosd conform app", and deploy the fix as a new version',
       );
     } else {
       log(

@@ -96,10 +96,6 @@ describe('the next step of a repair', () => {
   for (const [title, leader] of Object.entries({
     'a follower agrees with it': leaderWith([REPRODUCED, undefined]),
     'a follower is still rebuilding': leaderWith([REPRODUCED, { ...REPRODUCED, stage: 'rebuilding' }]),
-    'a follower gives random responses': leaderWith([
-      REPRODUCED,
-      { ...REPRODUCED, stage: 'unexplained', result: 'third' },
-    ]),
     'the followers have rebuilt from unverified snapshots': leaderWith([
       { ...REPRODUCED, may_challenge: false },
     ]),
@@ -184,7 +180,8 @@ describe('the outcome of a replay with another response', () => {
     it(`is "${outcome}" if ${title}`, () => expect(judgeReplay(REPRODUCED, peers)).to.equal(outcome));
   }
 
-  it('is "random" if its own responses change', () => {
+  it('is never "shared" if its own responses change', () => {
+    expect(judgeReplay({ ...REPRODUCED, stage: 'unexplained' }, [REPRODUCED])).to.equal('undecided');
     expect(judgeReplay({ ...REPRODUCED, stage: 'unexplained' }, [later])).to.equal('random');
   });
 });

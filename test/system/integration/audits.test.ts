@@ -417,6 +417,17 @@ describe('integration: audits', function () {
       });
     }
 
+    it('is not outvoted by the followers after a replay that differs before their challenge', async () => {
+      const all = await afterReadings('1 2', '1', '1');
+      const client = all.client();
+      expect((await client.request('clock cy')).value).to.equal('3');
+      await eventually('the end of the challenge', () =>
+        all.nodes.find((node) => node.process.log('repair-waits').length > 0),
+      );
+      await audit(all);
+      expect((await client.request('add cy')).value).to.equal('4');
+    });
+
     it("keeps the one that the client has received if the leader's replay matches one follower", async () => {
       const all = await afterReadings('1 3', '2', '3');
       await eventually('the end of the challenge', () =>

@@ -8,7 +8,7 @@
  *     the same difference again         changed             its result follows from the log, and the other may not
  *     another difference                nondeterministic    no run can reproduce what clients received
  *
- * `Repair` then decides how the node returns to service.
+ * A difference before the first entry of the earlier run is a first one again. `Repair` then decides how the node returns to service.
  *
  * Invariants:
  *
@@ -59,6 +59,9 @@ export class ResponseCheck {
   #difference: Difference | undefined;
   #verdict: Verdict | undefined;
   #suspicions = 0;
+  /** The first entries of this run, and of the one that has had the recorded difference. */
+  #first = 0;
+  #compared_from = 0;
   /** Whether this run has diverged. Its later responses depend on the incorrect one. */
   #is_suppressed = false;
 
@@ -88,6 +91,7 @@ export class ResponseCheck {
     // The run starts from a snapshot taken after the divergence.
     if (this.#difference !== undefined && this.#difference.entry < first) this.clear();
     this.#is_suppressed = this.is_final;
+    this.#first = first;
   }
 
   /**
@@ -109,9 +113,10 @@ export class ResponseCheck {
 
   /** Records a divergent response. Returns the verdict if there is a new one. */
   differ(difference: Difference): Verdict | undefined {
-    const before = this.#difference;
+    const before = difference.entry < this.#compared_from ? undefined : this.#difference;
     if (this.#is_suppressed) return undefined;
     this.#difference = difference;
+    this.#compared_from = this.#first;
     if (before?.entry === difference.entry && before.digest === difference.digest) this.#verdict = 'changed';
     else if (before !== undefined || this.#suspicions === MAX_SUSPICIONS) this.#verdict = 'nondeterministic';
     else {

@@ -36,8 +36,8 @@ const ADVICE: Readonly<Record<StateDoubt['stage'], string>> = {
   reproduced:
     'A rebuild gave the same result, so it follows from the log there. If the program or a dependency has ' +
     'changed, restore it, or give the change a new --app-version. Otherwise compare the time zones, locales and ' +
-    'libraries of the machines. If a voter is down or runs an earlier release, start or upgrade it, so that a ' +
-    'majority can decide.',
+    'libraries of the machines, and look for a clock reading in a response. If a voter is down or runs an earlier ' +
+    'release, start or upgrade it, so that a majority can decide.',
   unexplained: NO_FAILOVER,
   adopted: NO_FAILOVER,
 };

@@ -60,6 +60,16 @@ describe('checking responses against recorded digests', () => {
     expect(odd, 'some responses match').to.deep.include({ verdict: 'nondeterministic', may_answer: false });
   });
 
+  it('suspects again if the replay differs at an entry that the first run has not executed', () => {
+    const check = checkRuns(sent);
+    check.begin(entry(2));
+    check.verify(entry(2), 'y');
+    for (const verdict of ['suspected', 'changed']) {
+      check.begin(entry(0));
+      expect(check.verify(entry(1), 'x')).to.equal(verdict);
+    }
+  });
+
   it('clears the verdict when a later run matches or starts after the differing entry', () => {
     expect(checkRuns(sent, ['a', 'x', 'c'], sent).difference).to.equal(undefined);
     const check = checkRuns(sent, ['a', 'x', 'c'], ['a', 'x', 'c']);
