@@ -113,6 +113,7 @@ function challengeOf(leader: LeaderView): Doubt | undefined {
  * What the other members show about a response that still differs after a restart.
  * - `shared`: it follows from the log, so the response that was sent was wrong.
  * - `random`: the application is nondeterministic, or every machine differs.
+ * - `undecided`: a match may be chance, as with a clock reading in seconds, or no member has a result for that entry.
  */
 export type ReplayOutcome = 'shared' | 'random' | 'undecided';
 

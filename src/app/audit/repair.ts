@@ -631,17 +631,13 @@ export class Repair {
     }
     this.#setFinding(undefined);
     if (checked === undefined) {
-      log(
-        'warn',
-        'repair-waits',
-        'a rebuild can neither confirm nor refute the leader\'s state, so every node keeps its own. If the difference remains, look for nondeterminism with "paxosd conform app", and deploy the fix as a new version',
-      );
+      const text =
+        "a rebuild can neither confirm nor refute the leader's state, so every node keeps its own. If the difference " +
+        'remains, look for nondeterminism with "paxosd conform app", and deploy the fix as a new version';
+      log('warn', 'repair-waits', text);
     } else {
-      log(
-        'info',
-        'state-repaired',
-        "a rebuild does not give the other nodes' result, so the leader keeps its state",
-      );
+      const text = "a rebuild does not give the other nodes' result, so the leader keeps its state";
+      log('info', 'state-repaired', text);
     }
     if (is_restored) await this.#removeSetAside();
   }

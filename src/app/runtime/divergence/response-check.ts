@@ -8,7 +8,8 @@
  *     the same difference again         changed             its result follows from the log, and the other may not
  *     another difference                nondeterministic    no run can reproduce what clients received
  *
- * A difference before the first entry of the earlier run is a first one again. `Repair` then decides how the node returns to service.
+ * A difference at an entry that the earlier run has not executed is a first one again. `Repair` then decides how the
+ * node returns to service.
  *
  * Invariants:
  *
