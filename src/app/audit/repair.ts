@@ -25,7 +25,7 @@ import type { Finding } from '../../journal/application-metadata.js';
 import type { SetAsideState } from '../../snapshots/set-aside-states.js';
 import { doubtCondition, doubtOf, entryOfDoubt } from './doubt.js';
 import { compare, differingParts, type Comparison } from './fingerprint-text.js';
-import { basisOf, peerAudits, storeResult, type AuditParts } from './parts.js';
+import { basisOf, peerAudits, storeResult, type AuditParts, type PeerAudit } from './parts.js';
 import {
   isContested,
   judgeRebuild,
@@ -96,6 +96,8 @@ export class Repair {
   #condemned_run: number | undefined;
   #challenge: Challenge | undefined;
   #checked: CheckedState;
+  /** The last audit in which this node's state has not differed. */
+  #last_audit: AnnouncedAudit | undefined;
   /** `#checked` at the last contest, or at the start, which a contest may have preceded. */
   #contested_after: CheckedState | undefined;
   /** A run whose files have been replaced, so that a rebuild would run other code. */
@@ -277,9 +279,22 @@ export class Repair {
 
   /** Whether a member needs this leader's state, and may have that of entry `saved`. */
   mayOffer(saved: Entry): boolean {
-    const leader = this.doubt === undefined && !this.is_replaying ? this.#leader_view : undefined;
-    if (leader?.peers.some((doubt) => doubt?.needs_state === true) !== true) return false;
+    // After its own repair, the next audit ends the doubts of those that were right.
+    const is_sound = this.doubt === undefined && !this.is_replaying && !this.#concedes;
+    const leader = is_sound ? this.#leader_view : undefined;
+    if (leader === undefined || !peerAudits(this.parts).some((peer) => this.#needsState(peer))) return false;
     return isCurrent(saved, this.parts.state.learner) && mayOffer(saved, leader);
+  }
+
+  /** A member's doubt may concern an earlier state of the leader, so their last common audit decides. */
+  #needsState({ doubt, part }: PeerAudit): boolean {
+    if (doubt?.needs_state !== true) return false;
+    if (doubt.is_response) return true;
+    const audit = this.#last_audit;
+    const is_common = part !== undefined && part.id === audit?.id;
+    const comparison = is_common ? compare(part.fingerprint, audit.reference) : 'incomparable';
+    // A member that cannot save, or whose file is damaged, has no fingerprint.
+    return doubt.stage === 'reproduced' ? comparison === 'different' : comparison !== 'equal';
   }
 
   /** Call with each greeting of the leader. */
@@ -329,6 +344,7 @@ export class Repair {
     const { application, note, log } = this.parts;
     const { entry, is_verified, reference } = verdict;
     const { finding } = this;
+    this.#last_audit = verdict;
     this.#revokeCheckIfEdited(verdict);
     if (application.answers.difference !== undefined || this.#working !== undefined) return false;
     const is_equal = comparison === 'equal' && is_verified;

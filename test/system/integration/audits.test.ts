@@ -341,7 +341,10 @@ describe('integration: audits', function () {
     execute(follower, "update balances set amount = 700 where name = 'bob'");
     expect(await audit(all)).to.include({ code: 1, result: 'different' });
     await leader.until('a repair', ({ audit }) => audit?.repairs === 1);
-    await expectEqualAfterWrites(all, { ann: 1, bob: 1 });
+    await expectDatabases(all, { ann: 1, bob: 1 });
+    // The followers have had the right state since their rebuilds, so they neither request nor load the leader's.
+    const codes = all.nodes.flatMap((node) => node.process.log().map(({ code }) => code));
+    expect(codes).to.not.include('repair-waits').and.not.include('state-adopted');
   });
 
   it('repairs an edited leader although a follower was edited too, and responses have revealed both', async () => {
