@@ -117,10 +117,18 @@ function challengeOf(leader: LeaderView): Doubt | undefined {
  */
 export type ReplayOutcome = 'shared' | 'random' | 'undecided';
 
-export function judgeReplay(own: Doubt, peers: LeaderView['peers']): ReplayOutcome {
-  const others = peers.flatMap((doubt) =>
-    doubt?.is_response === true && doubt.stage !== 'rebuilding' ? doubt : [],
-  );
+function finalResponses(peers: LeaderView['peers']): Doubt[] {
+  return peers.flatMap((doubt) => (doubt?.is_response === true && doubt.stage !== 'rebuilding' ? doubt : []));
+}
+
+/** `earlier` are the doubts when the challenge began. They count instead if members have restarted since. */
+export function judgeReplay(
+  own: Doubt,
+  peers: LeaderView['peers'],
+  earlier: LeaderView['peers'] = [],
+): ReplayOutcome {
+  const [current, former] = [finalResponses(peers), finalResponses(earlier)];
+  const others = current.length >= former.length ? current : former;
   const alike = others.filter((other) => isSameResult(own, other));
   const contrary = others.filter(
     (other) => !alike.includes(other) && (other.end === own.end || other.stage === 'unexplained'),
@@ -132,7 +140,9 @@ export function judgeReplay(own: Doubt, peers: LeaderView['peers']): ReplayOutco
 
 function isConceded(own: Doubt, peers: LeaderView['peers']): boolean {
   if (!own.is_response || judgeReplay(own, peers) !== 'shared') return false;
-  return [own, ...peers].some((doubt) => doubt?.concedes === true && isSameResult(own, doubt));
+  return [own, ...peers].some(
+    (doubt) => doubt?.stage === 'reproduced' && doubt.concedes && isSameResult(own, doubt),
+  );
 }
 
 /** Whether another member's state may yet prevail over this node's. */

@@ -294,7 +294,9 @@ export class Repair {
     const is_common = part !== undefined && part.id === audit?.id;
     const comparison = is_common ? compare(part.fingerprint, audit.reference) : 'incomparable';
     // A member that cannot save, or whose file is damaged, has no fingerprint.
-    return doubt.stage === 'reproduced' ? comparison === 'different' : comparison !== 'equal';
+    if (doubt.stage !== 'reproduced') return comparison !== 'equal';
+    // The leader retains its draft at the verdict, which does not wait for a slow member.
+    return comparison === 'different' || (is_common && part.is_pending);
   }
 
   /** Call with each greeting of the leader. */
@@ -589,7 +591,7 @@ export class Repair {
     const has_ended =
       doubt === undefined ? (application.applied ?? 0) >= replay.served.entry : application.answers.is_final;
     if (!has_ended) return;
-    const outcome = doubt && judgeReplay(doubt, replay.peers);
+    const outcome = doubt && judgeReplay(doubt, this.#contest.peers, replay.peers);
     if (outcome === 'shared') {
       this.#challenge = undefined;
       return;

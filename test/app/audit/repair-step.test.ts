@@ -116,6 +116,13 @@ describe('the next step of a repair', () => {
     );
   });
 
+  it('voids no response before its sender has had the new result twice', () => {
+    for (const stage of ['rebuilding', 'unexplained'] as const) {
+      const leader = leaderWith([{ ...REPRODUCED, stage, concedes: true }, REPRODUCED]);
+      expect(stepOf({ doubt: REPRODUCED, leader }), stage).to.equal('wait');
+    }
+  });
+
   it('voids no response on a chance match with one of two followers', () => {
     const peers = [
       { ...REPRODUCED, concedes: true },
@@ -179,6 +186,11 @@ describe('the outcome of a replay with another response', () => {
   ] as const) {
     it(`is "${outcome}" if ${title}`, () => expect(judgeReplay(REPRODUCED, peers)).to.equal(outcome));
   }
+
+  it('counts a member that has finished since the challenge, and one that has restarted', () => {
+    expect(judgeReplay(REPRODUCED, [REPRODUCED, third], [REPRODUCED])).to.equal('undecided');
+    expect(judgeReplay(REPRODUCED, [], [REPRODUCED])).to.equal('shared');
+  });
 
   it('is never "shared" if its own responses change', () => {
     expect(judgeReplay({ ...REPRODUCED, stage: 'unexplained' }, [REPRODUCED])).to.equal('undecided');
