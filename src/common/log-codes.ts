@@ -60,7 +60,8 @@ export const LOG_CODES = {
   'attachment-unavailable':
     'An attachment could not be fetched or stored, so the message that names it was dropped.',
   'audit-skipped': 'The node takes no part in an audit, for example because it is saving a snapshot.',
-  'repair-waits': "A step in the repair of the application's state has failed. The node retries.",
+  'repair-waits':
+    "A step in the repair of the application's state has failed, and the node retries. Or the rebuild of a challenged leader has proved nothing.",
   'state-adopted':
     "The application loads the leader's state, because its own still differed after a rebuild.",
   'state-differs':

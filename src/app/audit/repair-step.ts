@@ -127,7 +127,8 @@ export function judgeReplay(
   peers: LeaderView['peers'],
   earlier: LeaderView['peers'] = [],
 ): ReplayOutcome {
-  const [current, former] = [finalResponses(peers), finalResponses(earlier)];
+  const current = finalResponses(peers);
+  const former = finalResponses(earlier);
   const others = current.length >= former.length ? current : former;
   const alike = others.filter((other) => isSameResult(own, other));
   const contrary = others.filter(

@@ -612,7 +612,8 @@ export class Repair {
   async #retainServed(): Promise<boolean> {
     const { state, snapshots, log } = this.parts;
     const { drafts, set_aside } = snapshots;
-    const [challenge, file] = [this.#challenge, this.#set_aside];
+    const challenge = this.#challenge;
+    const file = this.#set_aside;
     if (challenge?.basis !== basisOf(state) || file === undefined) return false;
     const { entry, result } = challenge.served;
     // It would pass for a verified snapshot.
