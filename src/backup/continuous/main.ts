@@ -41,6 +41,7 @@ const source: UploadSource = {
   cluster: remote('cluster'),
   read: remote('read'),
   barrier: remote('barrier'),
+  delegate: remote('delegate'),
   logHash: remote('logHash'),
   logHashes: remote('logHashes'),
   snapshot: remote('snapshot'),

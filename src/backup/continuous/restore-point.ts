@@ -131,7 +131,8 @@ function mayHaveShown(old: History, { timeline }: History, at_ms: number): boole
 async function latestOf(archive: Archive, histories: readonly History[]): Promise<History> {
   const [latest, ...rivals] = await latestAmong(archive, histories);
   if (latest !== undefined && rivals.length === 0) return latest;
-  const cause = 'several clusters have written to this backup, and each has writes that the others lack';
+  const cause =
+    'each timeline of this backup may have writes that the others lack, as when several clusters have written to it';
   throw refusal(cause, latest === undefined ? histories : [latest, ...rivals]);
 }
 

@@ -23,6 +23,8 @@
  * - `damaged`: an object is missing or damaged. It replaces the parent.
  * - `diverged`: the backup has, or may have, entries that the log lacks. The parent becomes a rival.
  *
+ * If only this node's log begins too late, another member continues the timeline first (`wanted`).
+ *
  * Invariants:
  *
  * - A history is continued only if the node's log extends it.
@@ -68,6 +70,8 @@ export interface NewTimeline {
   readonly parent: Timeline | undefined;
   /** The timelines that the new one must not replace. */
   readonly rivals: readonly string[];
+  /** The end of the parent, if a member whose log begins earlier could continue it. */
+  readonly wanted?: number | undefined;
 }
 
 /**
@@ -93,26 +97,22 @@ export async function planUpload(
   );
   const ids = [...new Set(rivals.map(({ timeline }) => timeline.id))];
   let found: TimelineReason = 'damaged';
+  let wanted: number | undefined;
   if (history !== undefined) {
     const next = await compare(archive, source, history, others);
-    if (typeof next === 'string') found = next;
-    else {
-      const reason = is_damaged ? 'damaged' : whyAbandoned(catalog, history.timeline, cluster, state);
+    const reason = is_damaged ? 'damaged' : whyAbandoned(catalog, history.timeline, cluster, state);
+    if (typeof next === 'string') {
+      found = next === 'unproven' ? 'diverged' : next;
+      const lacks_log = next === 'unproven' || next === 'gap';
+      if (lacks_log && is_writer && reason === undefined) wanted = history.end;
+    } else {
       const may_append = is_writer || (ids.length === 0 && isComplete(history));
       if (reason === undefined && may_append) return { history, next, rivals: ids };
       found = reason ?? 'diverged';
     }
   }
-  return planNewTimeline(archive, catalog, {
-    cluster,
-    state,
-    noted,
-    parent,
-    history,
-    is_writer,
-    rivals: ids,
-    found,
-  });
+  const discontinuity = { cluster, state, noted, parent, history, is_writer, rivals: ids, found };
+  return { ...planNewTimeline(archive, catalog, discontinuity), wanted };
 }
 
 /** The findings of `planUpload` when the node cannot continue a timeline. */
@@ -227,13 +227,16 @@ function firstTimeline({ store }: Archive, catalog: Catalog, { timeline, is_stor
   return { reason: is_stored ? 'damaged' : 'first', parent: undefined, rivals: [] };
 }
 
-/** Returns the position at which the node's log continues `history`, or the reason why it does not. */
+/**
+ * Returns the position at which the node's log continues `history`, or the reason why it does not. The result is
+ * `unproven` if the entries that would tell are compacted.
+ */
 async function compare(
   archive: Archive,
   source: UploadSource,
   history: History,
   others: readonly History[],
-): Promise<Position | TimelineReason> {
+): Promise<Position | TimelineReason | 'unproven'> {
   if (others.some((other) => isFork(history, other))) return 'diverged';
   // A new leader may not have applied all chosen entries yet, and a deposed one cannot pass the barrier.
   if (history.end > (await source.state()).committed) await source.barrier(history.end);
@@ -266,7 +269,7 @@ async function compare(
     if (segment.first >= first) continue;
     // The earlier entries are compacted, so only a log hash can distinguish a gap from a rollback.
     if (is_restore_point || isCoveredBy(contents, await source.logHashes())) break;
-    return 'diverged';
+    return 'unproven';
   }
   return is_damaged ? 'damaged' : (next ?? 'gap');
 }

@@ -174,7 +174,7 @@ export class Uploader {
     return result;
   }
 
-  async #attach(listed: Listed): Promise<Catalog> {
+  async #attach(listed: Listed, may_ask = true): Promise<Catalog> {
     const { archive, source } = this;
     const catalog = await readCatalog(archive, listed);
     const plan = await planUpload(archive, source, catalog, this.#is_damaged).catch((error: unknown) => {
@@ -183,6 +183,10 @@ export class Uploader {
       throw error;
     });
     if ('reason' in plan) this.#cursor = undefined;
+    if ('reason' in plan && plan.wanted !== undefined && may_ask) {
+      await source.delegate(plan.wanted);
+      return this.#attach(await archive.list(), false);
+    }
     this.#cursor = await ('reason' in plan ? this.#create(plan, catalog) : this.#resume(plan, catalog));
     this.#is_damaged = false;
     return catalog;

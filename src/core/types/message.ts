@@ -142,6 +142,10 @@ const BACKUP = {
   /** The store has the entries below `uploaded`. Members retain their log from `needed`. */
   uploaded: counter(),
   needed: counter(),
+  /** The start of the sender's log. */
+  log_from: counter(),
+  /** The end of a backup that the leader lacks the log to continue, or 0. Members that have it upload. */
+  wanted: counter(),
   /** The earliest restorable time, and the time of the last verification; 0 if there is none. */
   from_ms: counter(),
   verified_ms: counter(),

@@ -72,6 +72,25 @@ export class MemberSettings {
     return (this.#peers.get(member)?.error ?? '') !== '';
   }
 
+  /** Whether another member may be able to upload the log from `entry`. One that has not greeted yet may. */
+  mayHaveLogFrom(entry: number): boolean {
+    const { learner, config } = this.state;
+    return learner.membership.members.some((member) => {
+      const peer = indexOf(member);
+      if (peer === config.self || member.role === 'gone') return false;
+      const theirs = this.#peers.get(peer);
+      return !this.#greeted.has(peer) || (theirs?.target === this.#own.target && theirs.log_from <= entry);
+    });
+  }
+
+  /** The highest entry that another member reports as uploaded to this node's store. */
+  get uploaded(): number {
+    const ends = this.#members.map(([, theirs]) =>
+      theirs?.target === this.#own.target ? theirs.uploaded : 0,
+    );
+    return Math.max(0, ...ends);
+  }
+
   /**
    * The longest retention of any member, so that a node with a forgotten flag deletes no history. It is
    * unlimited while that of a voter, or of the demoted member of a pair, is unknown.

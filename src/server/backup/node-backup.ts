@@ -9,7 +9,8 @@
  *
  * Invariants:
  *
- * - Only a leader starts an uploader, and at most one upload is in progress.
+ * - Only a leader starts an uploader, or a follower at its request (`Delegation`). At most one upload is in
+ *   progress on a node.
  * - `uploaded` advances only on a report from the uploader, or from a leader that has the same store.
  * - A failing backup is retried with a backoff, and reported as a problem. Only the responses of a sole voter
  *   wait for it (`BackupSync`).
@@ -36,6 +37,7 @@ import {
   type Greeting,
 } from '../../core/types/message.js';
 import type { Journal } from '../../journal/journal.js';
+import { Delegation } from './delegation.js';
 import { spareBytes } from './disk-space.js';
 import { UploadLag } from './lag.js';
 import { MemberSettings, UNREADABLE_ADVICE } from './member-settings.js';
@@ -93,6 +95,7 @@ export class NodeBackup {
   readonly #node: NodeBackupOptions;
   readonly #settings: BackupOptions | undefined;
   readonly #members: MemberSettings;
+  readonly #delegation: Delegation;
   readonly #lag = new UploadLag();
   readonly #requests = noRequests();
   readonly #listeners = new Set<(uploaded: Entry) => void>();
@@ -119,7 +122,10 @@ export class NodeBackup {
   #failures = 0;
   #retry_ms = 0;
   #upload_ms = -Infinity;
-  #led_ms = 0;
+  /** The last time at which this node was to upload, as the leader or for it. */
+  #in_charge_ms = 0;
+  /** Whether the uploader was started at the leader's request, and this node has not led since. */
+  #is_delegate = false;
   #stamped_ms = -Infinity;
   #pinged_ms = -Infinity;
   /** The time of the last `#confirmTimeline`, and the value of `uploaded` then. */
@@ -129,6 +135,7 @@ export class NodeBackup {
     this.#node = node;
     this.#settings = node.options.backup;
     this.#members = new MemberSettings(node.state, node.options);
+    this.#delegation = new Delegation(node.state, this.#members, node.now_ms);
   }
 
   /** The store has acknowledged all entries below this one, and can restore them. */
@@ -136,7 +143,7 @@ export class NodeBackup {
     return entryOf(this.#progress.uploaded);
   }
 
-  /** Uploads the committed entries now, without waiting for the interval. Only the leader uploads. */
+  /** Uploads the committed entries now, without waiting for the interval, if this node uploads. */
   flush(): void {
     this.#is_urgent = true;
     this.#upload();
@@ -204,7 +211,7 @@ export class NodeBackup {
   get greeting(): Pick<Greeting, 'backup'> {
     if (this.#settings === undefined) return {};
     const error = this.#node.state.proposer.term === undefined ? this.#check_error : this.#error;
-    return { backup: { ...this.#progress, ...this.#members.own, error } };
+    return { backup: { ...this.#progress, ...this.#members.own, ...this.#delegation.greeting, error } };
   }
 
   /** Call for each greeting from an accepted member. */
@@ -217,6 +224,9 @@ export class NodeBackup {
     if (backup === undefined) return this.#setNote({ ...this.#note, was_interrupted: true });
     if (backup.target !== this.#members.own.target) return;
     this.#error = backup.error;
+    this.#delegation.asked(backup.wanted);
+    // The leader waits for this node's own progress, which its greetings must therefore not replace.
+    if (this.#delegation.is_asked) return this.flush();
     // The leader's settings are replaced by this node's in `greeting`.
     if (backup.timeline !== '') this.#advance(backup);
   }
@@ -273,6 +283,8 @@ export class NodeBackup {
   beforeStop(): void {
     if (!this.#is_stopping && this.#has_timeline) reserveLogHashes(this.#node, this.uploaded);
     this.#is_stopping = true;
+    // The leader remains responsible for the entries that it has asked this node to upload.
+    if (this.#is_delegate) void this.#endUploader();
   }
 
   /** Call while a stopping leader can still commit, because the start of a timeline needs a log entry. */
@@ -354,11 +366,14 @@ export class NodeBackup {
 
   #tick(): void {
     const now_ms = this.#node.now_ms();
-    if (this.#node.state.proposer.term !== undefined) this.#led_ms = now_ms;
-    else if (now_ms - this.#led_ms > LINGER_MS && !this.#is_stopping) void this.#endUploader();
+    const is_leader = this.#node.state.proposer.term !== undefined;
+    if (is_leader) this.#is_delegate = false;
+    if (is_leader || knownLeader(this.#node.state) === undefined) this.#delegation.asked(0);
+    if (is_leader || this.#delegation.is_asked) this.#in_charge_ms = now_ms;
+    else if (now_ms - this.#in_charge_ms > LINGER_MS && !this.#is_stopping) void this.#endUploader();
     this.#upload();
-    if (this.#node.state.proposer.term === undefined) void this.#check?.poll(this.#progress.timeline);
-    else this.#check?.reset();
+    if (is_leader) this.#check?.reset();
+    else void this.#check?.poll(this.#progress.timeline);
     if (now_ms - this.#confirmed.at_ms >= CONFIRM_MS && this.uploaded !== this.#confirmed.uploaded) {
       void this.#confirmTimeline();
     }
@@ -378,7 +393,8 @@ export class NodeBackup {
     const is_new = this.#uploader === undefined;
     if (!is_new && this.#failures === 0 && !(is_due && this.uploaded < state.learner.committed)) return;
     this.#upload_ms = now_ms;
-    if (is_new && state.proposer.term !== undefined) this.#startUploader();
+    const is_asked = this.#delegation.is_asked && !this.#is_stopping;
+    if (is_new && (state.proposer.term !== undefined || is_asked)) this.#startUploader();
     if (this.#uploader === undefined) return;
     this.#is_uploading = true;
     this.#is_urgent = false;
@@ -398,19 +414,27 @@ export class NodeBackup {
       this.#finish(true);
     };
     this.#has_timeline = false;
+    this.#is_delegate = this.#node.state.proposer.term === undefined;
     let counted = noRequests();
     const onReport = ({ progress, error, requests, outcome }: UploaderReport): void => {
       for (const name of Object.keys(requests) as Operation[]) {
         this.#requests[name] += requests[name] - counted[name];
       }
       counted = requests;
-      if (error !== '' || progress !== undefined) this.#error = printable(error, MAX_ERROR_LENGTH);
+      // If a delegate fails, the leader starts a new timeline and reports that.
+      if (!this.#is_delegate && (error !== '' || progress !== undefined)) {
+        this.#error = printable(error, MAX_ERROR_LENGTH);
+      }
       this.#has_timeline = progress !== undefined;
       if (progress !== undefined) this.#advance(progress);
       if (outcome !== undefined) this.#finish(outcome === 'failed');
     };
     try {
-      const source = uploadSource(this.#node, () => ({ ...this.#note, retain_ms: this.#members.retain_ms }));
+      const known = (): BackupNote & { retain_ms: number } => ({
+        ...this.#note,
+        retain_ms: this.#members.retain_ms,
+      });
+      const source = uploadSource(this.#node, known, this.#delegation);
       this.#uploader = new UploaderProcess(settings, source, { onReport, onExit });
     } catch (error) {
       onExit(`the uploader process could not start: ${describeError(error)}`);

@@ -60,6 +60,11 @@ export interface UploadSource {
    */
   barrier(uploaded: number): Promise<void>;
   /**
+   * Has the other members continue a backup that ends at `end`, beyond a new barrier. Also resolves if none
+   * can.
+   */
+  delegate(end: number): Promise<void>;
+  /**
    * Returns a log hash that only a log with this node's entries below `end` can have. May propose a barrier.
    */
   logHash(end: number, uploaded: number): Promise<number>;

@@ -323,6 +323,9 @@ export class FakeNode implements UploadSource {
     return Promise.resolve();
   };
 
+  /** It has no peers. */
+  readonly delegate: UploadSource['delegate'] = (end) => this.barrier(end);
+
   logHash: UploadSource['logHash'] = async (end, uploaded) => {
     if (hashCovering(this.#windows, end) === undefined && !this.is_deposed) await this.barrier(uploaded);
     return hashCovering(this.#windows, end) ?? 0;

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { deep, EVERY, itSlow } from '../../support/depth.js';
 import { SeededRandom } from '../../support/random.js';
 import { describeWithReleases } from '../../support/releases.js';
-import { report, runSeed } from './run-seed.js';
+import { report, runSeed, type SeedOptions } from './run-seed.js';
 import { STEPS, writeAndUpload } from './steps.js';
 import { loadSubject, type Subject } from './subject.js';
 import { closeAllFiles } from './synchronous-io.js';
@@ -45,6 +45,7 @@ const DETECTED_MUTANTS = [
   { mutant: 'attachment_never_expires', steps: ['raise-format', 'outlive-retention'], property: 'retention' },
   { mutant: 'gap_without_proof', steps: ['roll-back-disk'], property: 'no-replacement' },
   { mutant: 'segment_without_log_hash', steps: ['outage'], property: 'restorable' },
+  { mutant: 'members_never_asked', steps: ['add-member', 'install-snapshot'], property: 'unbroken' },
 ] as const;
 
 /** Empties the bucket of a running node between two hourly listings. Returns the restored writes, or the error. */
@@ -76,11 +77,11 @@ describe('the continuous backup against a simulated store', function () {
   before(async () => (subject = await loadSubject()));
 
   /** Returns the names of the steps that ran. */
-  async function expectPass(first: number, last: number, upgrade?: Subject): Promise<Set<string>> {
+  async function expectPass(first: number, last: number, options: SeedOptions = {}): Promise<Set<string>> {
     const steps = new Set<string>();
     for (let seed = first; seed <= last; seed++) {
-      const result = await runSeed(subject, seed, { upgrade });
-      const flags = `--seed ${seed}${upgrade ? ' --upgrade-from 0.4.0' : ''}`;
+      const result = await runSeed(subject, seed, options);
+      const flags = `--seed ${seed}${options.upgrade ? ' --upgrade-from 0.4.0' : ''}`;
       if (result.failure !== undefined) {
         expect.fail(
           `${report(seed, result)}\nReplay: npm run seeded -- backup --single-seeds ${flags} --trace`,
@@ -94,9 +95,10 @@ describe('the continuous backup against a simulated store', function () {
   it(`passes seeds 1-${SHORT_SEEDS}`, () => expectPass(1, SHORT_SEEDS));
 
   it('passes seed 1654, in which a late upload and a wrong clock offer an older timeline for a time', () =>
-    expectPass(1654, 1654));
+    expectPass(1654, 1654, { without: 'install-snapshot' }));
 
-  it('passes seed 242, which restores the last write before a clock went back', () => expectPass(242, 242));
+  it('passes seed 242, which restores the last write before a clock went back', () =>
+    expectPass(242, 242, { without: 'install-snapshot' }));
 
   it('produces the same trace when a seed is replayed', async () => {
     expect(await runSeed(subject, 1)).to.eql(await runSeed(subject, 1));
@@ -133,7 +135,7 @@ describe('the continuous backup against a simulated store', function () {
     const release = (): Promise<Subject> => (loading ??= loadSubject('0.4.0'));
 
     itSlow(`passes seeds 1-${SEEDS_PER_TEST} after an upgrade`, async () => {
-      await expectPass(1, SEEDS_PER_TEST, await release());
+      await expectPass(1, SEEDS_PER_TEST, { upgrade: await release() });
     });
 
     for (const { title, steps, property } of FAULTS_OF_0_4_0) {

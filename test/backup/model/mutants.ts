@@ -16,6 +16,7 @@ export const MUTANTS = {
   attachment_never_expires: ['continuous/retention.ts', /entry < first\)/, 'false)'],
   gap_without_proof: ['continuous/resume.ts', /is_restore_point \|\| isCoveredBy/, 'true || isCoveredBy'],
   segment_without_log_hash: ['continuous/uploader.ts', /\{ \.\.\.cluster, log_hash \}/, 'cluster'],
+  members_never_asked: ['continuous/uploader.ts', /may_ask = true/, 'may_ask = false'],
   timeline_never_confirmed: ['backup/node-backup.ts', /CONFIRM_MS = .*/, 'CONFIRM_MS = Infinity;'],
 } as const satisfies Record<string, Change>;
 

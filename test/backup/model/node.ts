@@ -5,8 +5,9 @@ import type { BackupOptions } from '../../../src/options/backup-options.js';
 import type { Log } from '../../../src/common/logging.js';
 import { newAgent } from '../../../src/core/agent.js';
 import { DEFAULT_TIMES, type AgentState } from '../../../src/core/state/state.js';
-import { decreeOf, type Decree } from '../../../src/core/types/decree.js';
+import { decreeOf, NO_REQUEST, type Decree } from '../../../src/core/types/decree.js';
 import { clientId, entry as entryOf, requestNumber, type Entry } from '../../../src/core/types/ids.js';
+import { WINDOW_ENTRIES } from '../../../src/core/types/log-hashes.js';
 import { indexOf } from '../../../src/core/types/membership.js';
 import { MessageType } from '../../../src/core/types/message.js';
 import type { NodeBackup, NodeBackupOptions } from '../../../src/server/backup/node-backup.js';
@@ -34,6 +35,8 @@ export class Node {
   readonly backup: NodeBackup;
   /** An isolated node exchanges no messages with its peers, but still reaches the store. */
   is_isolated = false;
+  /** A leader proposes no barrier during a cutover or a leadership transfer, and loses it with its term. */
+  drops_barriers = false;
   #is_halted = false;
   readonly #state: AgentState;
   readonly #clock: ClusterClock;
@@ -76,7 +79,7 @@ export class Node {
         attachments: { verify: () => Promise.resolve(), bytesSince: () => 0 },
       },
       dispatch: (event) => {
-        if (event.type === 'system-entry') this.#propose(event.decree);
+        if (event.type === 'system-entry' && !this.drops_barriers) this.#propose(event.decree);
       },
       // Release 0.4.0 has no `agreed_ms`.
       time_ms: () => clock.agreed_ms ?? (clock.is_set ? clock.time_ms : this.#wall_ms),
@@ -130,6 +133,11 @@ export class Node {
     const text = JSON.stringify(write);
     this.#propose(decreeOf(request, is_attached ? this.#attach(Buffer.from(text)) : text));
     return write;
+  }
+
+  /** Logs so many entries that the hashes of the last barrier do not cover the end of the log. */
+  leaveHashWindow(): void {
+    for (let count = 0; count < WINDOW_ENTRIES; count++) this.#propose({ ...NO_REQUEST, value: '' });
   }
 
   async saveSnapshot(): Promise<void> {

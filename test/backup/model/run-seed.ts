@@ -18,6 +18,8 @@ const FALLBACK = STEPS.find(({ name }) => name === 'restore-if-empty')!;
 export interface SeedOptions {
   /** The names of the steps to use besides `write`. Default: a random subset. */
   readonly steps?: readonly string[] | undefined;
+  /** A step to ignore entirely, so that a seed from before its addition runs as it did. */
+  readonly without?: string | undefined;
   /** A release that writes the backup in the first step. */
   readonly upgrade?: Subject | undefined;
 }
@@ -61,7 +63,7 @@ function injectFaults(world: World, rate: number): string[] {
 export async function runSeed(
   subject: Subject,
   seed: number,
-  { steps: names, upgrade }: SeedOptions = {},
+  { steps: names, without, upgrade }: SeedOptions = {},
 ): Promise<SeedResult> {
   const directory = mkdtempSync(join(tmpdir(), 'paxosd-backup-model-'));
   const random = new SeededRandom(seed);
@@ -76,7 +78,7 @@ export async function runSeed(
   const options = { wrong_clock_rate: random.pick([0, 0, 0.2, 0.5]) };
   const fault_rate = random.pick([0, 0.2, 0.5, 0.5]);
   const enabled = STEPS.filter(({ name }) => {
-    if (name === 'raise-format' && subject.release !== undefined) return false;
+    if (name === without || (name === 'raise-format' && subject.release !== undefined)) return false;
     const is_drawn = random.chance(0.7);
     return name === 'write' || (names?.includes(name) ?? (is_drawn || name === FALLBACK.name));
   });

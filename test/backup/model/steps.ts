@@ -385,6 +385,47 @@ const outage: Step = {
   },
 };
 
+/**
+ * Members replace their logs with a snapshot, as they do to catch up, and one of them then leads. Another member
+ * still has the log, so the backup must continue without a gap or a conflict.
+ */
+const installSnapshot: Step = {
+  name: 'install-snapshot',
+  weight: 1,
+  needs_calm: true,
+  precondition: (world) =>
+    isBackedUp(world) && world.nodes.length === MAX_MEMBERS && !world.checker.has_rival,
+  async run(world) {
+    const { random } = world;
+    const cluster = world.cluster!;
+    await writeAndUpload(world);
+    const leader = cluster.leader!;
+    const { timeline } = leader.backup.status!;
+    if (random.chance(0.7)) {
+      world.trace(`${leader.process.name} uploads entries whose barrier it cannot log`);
+      leader.drops_barriers = true;
+      leader.leaveHashWindow();
+      await writeAndUpload(world);
+    }
+    if (random.chance(0.5)) await world.write();
+    await world.run(2 * HEARTBEAT_MS);
+    await world.stop([leader], pickSignal(world));
+    const followers = world.nodes;
+    cluster.leader = followers[0]!;
+    for (const node of followers.slice(0, random.pick([1, 2]))) {
+      world.trace(`${node.process.name} installs a snapshot`);
+      await world.must(node.process, () => node.saveSnapshot());
+      node.compact(true);
+    }
+    await world.run(random.pick([0, 2_000, 20_000]));
+    await world.start();
+    const { value } = await writeAndUpload(world);
+    if (cluster.leader.backup.status!.timeline !== timeline) {
+      throw new Violation('unbroken', `${value} starts a new timeline, although a member has the whole log`);
+    }
+  },
+};
+
 /** A member loses its disk and restarts with `--restore-if-empty` while the others run. */
 const loseOneDisk: Step = {
   name: 'lose-one-disk',
@@ -518,4 +559,5 @@ export const STEPS: readonly Step[] = [
   loseOneDisk,
   measureRestore,
   outliveRetention,
+  installSnapshot,
 ];

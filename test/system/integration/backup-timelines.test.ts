@@ -8,6 +8,7 @@ import { WINDOW_ENTRIES } from '../../../src/core/types/log-hashes.js';
 import { initialise } from '../../../src/journal/identity.js';
 import { parseAddress } from '../../../src/index.js';
 import { readBackupNote, writeBackupNote } from '../../../src/server/backup/note.js';
+import type { AgentStatus } from '../../../src/server/monitoring/status.js';
 import { backupOf, caughtUp, separator } from '../../backup/continuous/support.js';
 import { itSlow } from '../../support/depth.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../../support/cluster-hooks.js';
@@ -167,6 +168,53 @@ describe('continuous backup of a log that was compacted during an interruption',
       expect((await all.command('backup', '--check', storeOf(all))).code).to.equal(is_rolled_back ? 1 : 0);
     });
   }
+});
+
+describe('continuous backup by a leader that has caught up from a snapshot', function () {
+  this.timeout(TEST_TIMEOUT_MS);
+  const clusters = useClusters();
+
+  it('continues its timeline with the log of another member', async () => {
+    const all = await clusters({ nodes: 3, app: 'kvapp', starting: [], flags: STABLE_PRIMARY_FLAGS });
+    const flags = [...flagsOf(all), '--snapshot-log-bytes', '16384'];
+    await Promise.all(all.nodes.map((node) => node.start(...flags)));
+    const { leader, follower: lagging } = await all.roles();
+    const others = all.nodes.filter((node) => node !== lagging);
+    await put(all, all.nodes, 'first');
+    await caughtUp(leader);
+    await lagging.kill();
+    const committed = await all.settled();
+    const writeUntil = (what: string, test: (status: AgentStatus) => boolean): Promise<true> =>
+      eventually(what, async () => {
+        await put(all, others, 'x'.repeat(4000));
+        const statuses = await Promise.all(others.map((node) => node.status()));
+        return statuses.every((status) => test(status!)) || undefined;
+      });
+    await writeUntil('a compaction', ({ snapshots }) => snapshots!.log_from > committed);
+    const { timeline } = await caughtUp(leader);
+
+    // Without the store, the backup falls behind the snapshot that the lagging node will receive.
+    const unmounted = join(all.directory, 'unmounted');
+    await rename(storeOf(all), unmounted);
+    const end = await all.settled();
+    await writeUntil('a later snapshot', ({ snapshots }) =>
+      snapshots!.kept.some(({ entry }) => entry > end + 4),
+    );
+    await lagging.start(...flags);
+    await all.settled();
+    await eventually('a leadership transfer', async () => {
+      await all.command('transfer-leader', lagging.name, '--ask', lagging.name);
+      return (await all.leader()) === lagging || undefined;
+    });
+    expect((await lagging.status())!.snapshots!.log_from).to.be.above(end);
+    await leader.kill();
+    await rename(unmounted, storeOf(all));
+
+    await put(all, all.running, 'last');
+    expect(await caughtUp(lagging)).to.include({ timeline });
+    for (const node of all.running) await node.kill();
+    await expectKeys(all, [await rebuildAt(await all.another(), 'restore', storeOf(all))], 'first', 'last');
+  });
 });
 
 describe('continuous backup of a node whose disk is nearly full', function () {
