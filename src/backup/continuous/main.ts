@@ -41,7 +41,11 @@ const source: UploadSource = {
   cluster: remote('cluster'),
   read: remote('read'),
   barrier: remote('barrier'),
-  delegate: remote('delegate'),
+  delegate: (end) => {
+    // The store has responded, and the wait may be long.
+    upload_error = '';
+    return remote('delegate')(end);
+  },
   logHash: remote('logHash'),
   logHashes: remote('logHashes'),
   snapshot: remote('snapshot'),

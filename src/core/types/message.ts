@@ -142,7 +142,7 @@ const BACKUP = {
   /** The store has the entries below `uploaded`. Members retain their log from `needed`. */
   uploaded: counter(),
   needed: counter(),
-  /** The start of the sender's log. */
+  /** One more than the start of the sender's log; 0 if it does not upload for the leader. */
   log_from: counter(),
   /** The end of a backup that the leader lacks the log to continue, or 0. Members that have it upload. */
   wanted: counter(),

@@ -78,8 +78,9 @@ export class MemberSettings {
     return learner.membership.members.some((member) => {
       const peer = indexOf(member);
       if (peer === config.self || member.role === 'gone') return false;
-      const theirs = this.#peers.get(peer);
-      return !this.#greeted.has(peer) || (theirs?.target === this.#own.target && theirs.log_from <= entry);
+      if (!this.#greeted.has(peer)) return true;
+      const { target, log_from = 0 } = this.#peers.get(peer) ?? {};
+      return target === this.#own.target && log_from > 0 && log_from - 1 <= entry;
     });
   }
 

@@ -135,7 +135,12 @@ export class NodeBackup {
     this.#node = node;
     this.#settings = node.options.backup;
     this.#members = new MemberSettings(node.state, node.options);
-    this.#delegation = new Delegation(node.state, this.#members, node.now_ms);
+    this.#delegation = new Delegation({
+      state: node.state,
+      members: this.#members,
+      now_ms: node.now_ms,
+      isStopping: () => this.#is_stopping,
+    });
   }
 
   /** The store has acknowledged all entries below this one, and can restore them. */
@@ -221,12 +226,17 @@ export class NodeBackup {
     this.#members.greeted(from, greeting);
     const { backup } = greeting;
     if (from !== knownLeader(this.#node.state)) return;
+    const was_asked = this.#delegation.is_asked;
+    const has_same_store = backup?.target === this.#members.own.target;
+    this.#delegation.asked(has_same_store ? backup.wanted : 0);
     if (backup === undefined) return this.#setNote({ ...this.#note, was_interrupted: true });
-    if (backup.target !== this.#members.own.target) return;
+    if (!has_same_store) return;
     this.#error = backup.error;
-    this.#delegation.asked(backup.wanted);
     // The leader waits for this node's own progress, which its greetings must therefore not replace.
-    if (this.#delegation.is_asked) return this.flush();
+    if (this.#delegation.is_asked) {
+      if (!was_asked) this.#endBackoff();
+      return this.flush();
+    }
     // The leader's settings are replaced by this node's in `greeting`.
     if (backup.timeline !== '') this.#advance(backup);
   }
@@ -283,8 +293,6 @@ export class NodeBackup {
   beforeStop(): void {
     if (!this.#is_stopping && this.#has_timeline) reserveLogHashes(this.#node, this.uploaded);
     this.#is_stopping = true;
-    // The leader remains responsible for the entries that it has asked this node to upload.
-    if (this.#is_delegate) void this.#endUploader();
   }
 
   /** Call while a stopping leader can still commit, because the start of a timeline needs a log entry. */
@@ -318,8 +326,7 @@ export class NodeBackup {
   async #uploadWhile(isNeeded: () => boolean): Promise<void> {
     const { now_ms } = this.#node;
     const end_ms = now_ms() + this.#last_upload_ms;
-    this.#retry_ms = 0;
-    this.#failures = 0;
+    this.#endBackoff();
     while (this.#owes_entries && isNeeded() && now_ms() < end_ms) {
       this.flush();
       await new Promise((done) => setTimeout(done, TIMESTAMP_MS));
@@ -330,8 +337,9 @@ export class NodeBackup {
   /** Waits for the last upload, then ends the uploader. */
   async stop(): Promise<void> {
     const { log } = this.#node;
-    await this.#uploadWhile(() => true);
-    if (this.#owes_entries) {
+    // The leader remains responsible for the entries that it has asked this node to upload.
+    await this.#uploadWhile(() => !this.#is_delegate || (this.#delegation.is_asked && this.#failures === 0));
+    if (this.#owes_entries && !this.#is_delegate) {
       const cause = this.#error === '' ? '' : `: ${this.#error}`;
       this.incomplete = new Error(
         `stopped before the backup received entry ${this.uploaded} and later${cause}`,
@@ -367,7 +375,10 @@ export class NodeBackup {
   #tick(): void {
     const now_ms = this.#node.now_ms();
     const is_leader = this.#node.state.proposer.term !== undefined;
-    if (is_leader) this.#is_delegate = false;
+    if (is_leader && this.#is_delegate) {
+      this.#is_delegate = false;
+      this.#endBackoff();
+    }
     if (is_leader || knownLeader(this.#node.state) === undefined) this.#delegation.asked(0);
     if (is_leader || this.#delegation.is_asked) this.#in_charge_ms = now_ms;
     else if (now_ms - this.#in_charge_ms > LINGER_MS && !this.#is_stopping) void this.#endUploader();
@@ -393,8 +404,7 @@ export class NodeBackup {
     const is_new = this.#uploader === undefined;
     if (!is_new && this.#failures === 0 && !(is_due && this.uploaded < state.learner.committed)) return;
     this.#upload_ms = now_ms;
-    const is_asked = this.#delegation.is_asked && !this.#is_stopping;
-    if (is_new && (state.proposer.term !== undefined || is_asked)) this.#startUploader();
+    if (is_new && (state.proposer.term !== undefined || this.#delegation.is_asked)) this.#startUploader();
     if (this.#uploader === undefined) return;
     this.#is_uploading = true;
     this.#is_urgent = false;
@@ -434,11 +444,18 @@ export class NodeBackup {
         ...this.#note,
         retain_ms: this.#members.retain_ms,
       });
-      const source = uploadSource(this.#node, known, this.#delegation);
+      const source = uploadSource(this.#node, known, (end) => this.#askMembers(end));
       this.#uploader = new UploaderProcess(settings, source, { onReport, onExit });
     } catch (error) {
       onExit(`the uploader process could not start: ${describeError(error)}`);
     }
+  }
+
+  #askMembers(end: number): Promise<void> {
+    const text = `this node's log cannot continue the backup at entry ${end}; asking the other members to upload theirs`;
+    this.#node.log('info', 'backup-timeline', text);
+    this.#error = '';
+    return this.#delegation.request(end);
   }
 
   async #endUploader(): Promise<void> {
@@ -455,6 +472,11 @@ export class NodeBackup {
   async #removeTemporaryFiles(): Promise<void> {
     const directory = join(this.#node.options.data_dir, VERIFICATION_DIRECTORY);
     await rm(directory, { recursive: true, force: true, maxRetries: 3 }).catch(() => undefined);
+  }
+
+  #endBackoff(): void {
+    this.#retry_ms = 0;
+    this.#failures = 0;
   }
 
   #finish(has_failed: boolean): void {

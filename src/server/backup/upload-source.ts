@@ -13,7 +13,6 @@ import type { AgentOptions } from '../../options/options.js';
 import { randomHex } from '../../common/platform.js';
 import type { NodeSnapshots } from '../../cluster/snapshots/node-snapshots.js';
 import type { AttachmentStore } from '../../snapshots/attachment-store.js';
-import type { Delegation } from './delegation.js';
 import type { BackupNote } from './note.js';
 import type { UploadSource } from './protocol.js';
 
@@ -40,7 +39,7 @@ export interface UploadSourceOptions {
 export function uploadSource(
   node: UploadSourceOptions,
   known: () => BackupNote & { readonly retain_ms: number },
-  delegation: Pick<Delegation, 'request'>,
+  askMembers: (end: number) => Promise<void>,
 ): UploadSource {
   const { options, state, identity, entries, snapshots } = node;
   const { learner } = state;
@@ -74,7 +73,7 @@ export function uploadSource(
     },
     barrier: (uploaded) => logAndAwait(node, uploaded),
     // The barrier is a timestamp in this node's log, by which it will recognize the members' upload.
-    delegate: (end) => logAndAwait(node, end).then(() => delegation.request(end)),
+    delegate: (end) => logAndAwait(node, end).then(() => askMembers(end)),
     // Responses may wait for the upload, so it does not wait for the barrier. One that is never chosen proves
     // nothing.
     logHash: (end, uploaded) =>

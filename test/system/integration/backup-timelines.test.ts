@@ -174,7 +174,8 @@ describe('continuous backup by a leader that has caught up from a snapshot', fun
   this.timeout(TEST_TIMEOUT_MS);
   const clusters = useClusters();
 
-  it('continues its timeline with the log of another member', async () => {
+  /** Returns a cluster whose leader lacks entries that the backup needs. The store is missing until `mount`. */
+  async function withLaggingLeader() {
     const all = await clusters({ nodes: 3, app: 'kvapp', starting: [], flags: STABLE_PRIMARY_FLAGS });
     const flags = [...flagsOf(all), '--snapshot-log-bytes', '16384'];
     await Promise.all(all.nodes.map((node) => node.start(...flags)));
@@ -207,13 +208,28 @@ describe('continuous backup by a leader that has caught up from a snapshot', fun
       return (await all.leader()) === lagging || undefined;
     });
     expect((await lagging.status())!.snapshots!.log_from).to.be.above(end);
-    await leader.kill();
-    await rename(unmounted, storeOf(all));
+    await put(all, all.nodes, 'last');
+    return { all, former: leader, lagging, timeline, mount: () => rename(unmounted, storeOf(all)) };
+  }
 
-    await put(all, all.running, 'last');
+  async function expectRestored(all: Cluster): Promise<void> {
+    await expectKeys(all, [await rebuildAt(await all.another(), 'restore', storeOf(all))], 'first', 'last');
+  }
+
+  it('continues its timeline with the log of another member', async () => {
+    const { all, former, lagging, timeline, mount } = await withLaggingLeader();
+    await former.kill();
+    await mount();
     expect(await caughtUp(lagging)).to.include({ timeline });
     for (const node of all.running) await node.kill();
-    await expectKeys(all, [await rebuildAt(await all.another(), 'restore', storeOf(all))], 'first', 'last');
+    await expectRestored(all);
+  });
+
+  it('has every write after all nodes were stopped at once', async () => {
+    const { all, mount } = await withLaggingLeader();
+    await mount();
+    expect(await Promise.all(all.nodes.map(stop))).to.deep.equal([0, 0, 0]);
+    await expectRestored(all);
   });
 });
 
