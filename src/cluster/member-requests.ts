@@ -53,6 +53,8 @@ type MembersRequest = ClientRequest & Required<Pick<ClientRequest, 'members'>>;
 export interface Rewritten {
   readonly version: string;
   readonly different: number;
+  /** The leader first rebuilds its state, and may yet keep the present one. */
+  readonly is_rebuilding?: true;
 }
 
 /** Result of `skip`. `discarded` says what the entry is, unless it was already skipped. */

@@ -102,6 +102,8 @@ interface MetadataFields {
   readonly finding?: Finding | undefined;
   /** Set from when a leader has set its state aside until it passes an audit: the `basis` at that time. */
   readonly conceded_at?: Entry | undefined;
+  /** Set while a replay would not tell an edit from a clock reading (`ReplayTrust`): the `basis` at that time. */
+  readonly distrusted_at?: Entry | undefined;
   /** The newest snapshot may be that of a stopping leader, so an audit of this node's state says nothing about it. */
   readonly has_borrowed?: boolean | undefined;
   /** Set from when a node leads until its state is verified as a follower's: a `basis` under which it led. */
@@ -204,6 +206,10 @@ export class ApplicationMetadata {
     return this.noted.has_borrowed === true;
   }
 
+  get distrusted_at(): Entry | undefined {
+    return this.noted.distrusted_at;
+  }
+
   get conceded_at(): Entry | undefined {
     return this.noted.conceded_at;
   }
@@ -262,6 +268,7 @@ function readAudits({
   verified_to,
   finding,
   conceded_at,
+  distrusted_at,
   has_borrowed,
   led_at,
 }: Readonly<Record<string, unknown>>): MetadataFields {
@@ -269,6 +276,7 @@ function readAudits({
     ...(isIndex(verified_to) && { verified_to: entryOf(Number(verified_to)) }),
     ...(finding !== undefined && { finding: object(FINDING)(finding) }),
     ...(isIndex(conceded_at) && { conceded_at: entryOf(Number(conceded_at)) }),
+    ...(isIndex(distrusted_at) && { distrusted_at: entryOf(Number(distrusted_at)) }),
     ...(has_borrowed === true && { has_borrowed }),
     ...(isIndex(led_at) && { led_at: entryOf(Number(led_at)) }),
   };

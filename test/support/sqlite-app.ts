@@ -6,6 +6,8 @@
  *     random NAME   stores a random balance, and returns "ok"
  *     local NAME    stores a balance that depends on the node, and returns "ok"
  *     clock NAME    adds and returns the next number of FILE.clock, whose last one repeats
+ *     stamp NAME    the same, but returns "ok"
+ *     second NAME   adds and returns the time in seconds, plus that number
  *     on FILE ...   executes the rest only with that database, and otherwise returns "ok"
  */
 import { randomInt } from 'node:crypto';
@@ -31,6 +33,8 @@ const AMOUNTS: Record<string, () => number> = {
   random: () => randomInt(2 ** 40),
   local: () => crc32(FILE),
   clock: readClock,
+  stamp: readClock,
+  second: () => Math.floor(Date.now() / 1000) + readClock(),
 };
 
 function handle(value: string): string {
@@ -40,7 +44,7 @@ function handle(value: string): string {
   const sql =
     'insert into balances values (?1, ?2) on conflict do update set amount = amount + ?2 returning amount';
   const [row] = db.prepare(sql).all(name, amount);
-  return command === 'add' || command === 'clock' ? String(row?.['amount']) : 'ok';
+  return ['add', 'clock', 'second'].includes(command) ? String(row?.['amount']) : 'ok';
 }
 
 /** Copies pages, so a damaged one reaches the snapshot. A new connection has none of them in its cache. */

@@ -12,6 +12,7 @@
  * Invariant: `verified_to` advances only when two members have had equal fingerprints at that entry.
  */
 import type { Condition } from '../../cluster/conditions/condition.js';
+import type { Rewritten } from '../../cluster/member-requests.js';
 import type { SnapshotAudits } from '../../cluster/snapshots/snapshot-audits.js';
 import { ConditionWaiter } from '../../common/condition-waiter.js';
 import { knownLeader } from '../../core/liveness/election.js';
@@ -266,6 +267,7 @@ export class Audits implements Auditor, SnapshotAudits {
     this.#has_unequal_bytes = !is_verified && !has_difference && this.#countFingerprints(verdict) >= 2;
     if (!this.#repair.onCompared(comparison, verdict)) return 'none';
     const is_agreed = is_verified || this.#has_unequal_bytes;
+    if (is_agreed) this.#repair.onAgreed(entry, is_verified ? verdict.reference : '');
     this.#is_proven ||= is_agreed && (application.first_executed ?? entry) < entry;
     const is_retained = this.#retains(verdict, is_verified, was_in_doubt);
     if (is_verified) {
@@ -282,7 +284,8 @@ export class Audits implements Auditor, SnapshotAudits {
   #retains(verdict: AnnouncedAudit, is_verified: boolean, was_in_doubt: boolean): boolean {
     const { snapshots, note } = this.parts;
     const { entry, has_difference } = verdict;
-    if (is_verified && note.has_borrowed) return true;
+    // A repair could otherwise start only from another member's snapshot, which it cannot verify.
+    if (is_verified && (note.has_borrowed || snapshots.newest === 0)) return true;
     if (snapshots.newest >= entry && !was_in_doubt) return false;
     // After a difference, a snapshot that a member has fetched or saved earlier may be wrong.
     if (is_verified && (has_difference || was_in_doubt)) return true;
@@ -340,16 +343,21 @@ export class Audits implements Auditor, SnapshotAudits {
   }
 
   /** Implements `paxosd rewrite` for the active version. Resolves to an error message if it is refused. */
-  async rewrite(entry: Entry): Promise<{ readonly version: string; readonly different: number } | string> {
+  async rewrite(entry: Entry): Promise<Rewritten | string> {
     const { state, application } = this.parts;
-    const { doubt, differs_at } = this.#repair;
-    if (doubt === undefined || differs_at === undefined) return NOTHING_TO_REWRITE;
-    if (doubt.stage === 'rebuilding') {
+    const { doubt, differs_at, undecided_at } = this.#repair;
+    const at = differs_at ?? undecided_at;
+    if (at === undefined) return NOTHING_TO_REWRITE;
+    if (doubt?.stage === 'rebuilding') {
       return "the leader's application is being rebuilt; try again when it has finished";
     }
-    if (entry !== differs_at) return `nothing was changed: the divergence begins at entry ${differs_at}`;
+    if (entry !== at) return `nothing was changed: the divergence begins at entry ${at}`;
     const version = application.version ?? state.learner.active_version?.version;
     if (version === undefined) return 'the application has no version; restart the nodes with --app-version';
+    if (doubt === undefined) {
+      await this.#repair.trustReplay();
+      return { version, different: 0, is_rebuilding: true };
+    }
     const basis = basisOf(state);
     const isLogged = (): boolean => basisOf(state) > basis;
     // The core drops the proposal during a leadership transfer, or while the same one is pending.
@@ -376,7 +384,7 @@ export class Audits implements Auditor, SnapshotAudits {
 
   get status(): AuditStatus {
     const { snapshots, time } = this.parts;
-    const { doubt, finding, repairs } = this.#repair;
+    const { doubt, finding, undecided_at, repairs } = this.#repair;
     const equal = this.#equal;
     return {
       equal:
@@ -391,6 +399,7 @@ export class Audits implements Auditor, SnapshotAudits {
               is_response: doubt.is_response || (finding?.stage === 'adopted' && finding.result === ''),
               detail: finding?.detail ?? '',
             },
+      undecided_at: undecided_at ?? null,
       set_aside: snapshots.set_aside.states,
       repairs,
     };
@@ -441,6 +450,7 @@ export class Audits implements Auditor, SnapshotAudits {
   }
 
   onDiverged(): void {
+    this.#repair.onDiverged();
     this.#onDoubtChange();
   }
 

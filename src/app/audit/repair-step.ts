@@ -103,7 +103,7 @@ function isChallenge({ stage, may_challenge }: Doubt): boolean {
  * The latest challenge, once a majority, or every other member, still differs after a rebuild. They need not agree,
  * because the leader returns to its state if the challenge fails.
  */
-function challengeOf(leader: LeaderView): Doubt | undefined {
+export function challengeOf(leader: LeaderView): Doubt | undefined {
   const rebuilt = openDoubts(leader).filter(({ stage }) => stage !== 'rebuilding');
   if (rebuilt.length < Math.min(leader.quorum, leader.peers.length)) return undefined;
   return rebuilt.sort((a, b) => b.end - a.end).find(isChallenge);

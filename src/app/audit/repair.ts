@@ -27,6 +27,7 @@ import { doubtCondition, doubtOf, entryOfDoubt } from './doubt.js';
 import { compare, differingParts, type Comparison } from './fingerprint-text.js';
 import { basisOf, peerAudits, storeResult, type AuditParts, type PeerAudit } from './parts.js';
 import {
+  challengeOf,
   isContested,
   judgeRebuild,
   judgeReplay,
@@ -34,12 +35,17 @@ import {
   nextRepairStep,
   type Contest,
   type LeaderView,
+  type RebuildOutcome,
   type RepairStep,
 } from './repair-step.js';
+import { ReplayTrust, type Agreement } from './replay-trust.js';
 import { SkippedError, type AuditDraft, type Sample, type Sampler } from './sampler.js';
 
 /** The pause after a step has failed. */
 const RETRY_MS = 1_000;
+
+/** A follower repeats a result no sooner, so that a clock reading in seconds never seems to follow from the log. */
+const REPLAY_DELAY_MS = 1_000;
 
 /** A rebuilt application that fails to save this often has no second fingerprint. */
 const MAX_FAILED_SAVES = 3;
@@ -78,6 +84,8 @@ interface Challenge {
   readonly served: Pick<AuditDraft, 'entry' | 'result'>;
   /** The run of the application that had this state. */
   readonly replaced_run: number;
+  /** The verified state that the replay has yet to reproduce on its way. */
+  checkpoint: Agreement | undefined;
 }
 
 export class Repair {
@@ -95,6 +103,9 @@ export class Repair {
   /** The last run of the application whose state is being replaced. It may respond until it exits. */
   #condemned_run: number | undefined;
   #challenge: Challenge | undefined;
+  readonly #trust: ReplayTrust;
+  /** See `REPLAY_DELAY_MS`. */
+  #delayed_to_ms: number | undefined;
   #checked: CheckedState;
   /** The last audit in which this node's state has not differed. */
   #last_audit: AnnouncedAudit | undefined;
@@ -114,6 +125,7 @@ export class Repair {
     private readonly parts: AuditParts,
     private readonly options: RepairOptions,
   ) {
+    this.#trust = new ReplayTrust(parts);
     this.#finding = parts.note.finding;
     this.#checked = { entry: parts.note.verified_to };
     this.#contested_after = this.#checked;
@@ -134,6 +146,12 @@ export class Repair {
 
   get is_replaying(): boolean {
     return this.#replay !== undefined;
+  }
+
+  get #checkpoint(): Agreement | undefined {
+    const { state } = this.parts;
+    const is_current = this.#challenge?.basis === basisOf(state) && runsActiveVersion(state);
+    return is_current ? this.#challenge?.checkpoint : undefined;
   }
 
   get #concedes(): boolean {
@@ -165,7 +183,7 @@ export class Repair {
       difference,
       verdict,
       may_challenge: !this.#has_adopted,
-      concedes: this.#concedes,
+      concedes: this.#concedes && !this.#trust.is_lost,
       is_as_adopted: this.#is_as_adopted,
       differs_again: this.#differs_again,
     });
@@ -205,6 +223,8 @@ export class Repair {
   /** See `Auditor.limit`. */
   get limit(): Entry | undefined {
     const { finding } = this;
+    if (this.#delayed_to_ms !== undefined) return entryOf(0);
+    if (this.#checkpoint !== undefined) return this.#checkpoint.entry;
     if (finding?.stage === 'rebuilding') return finding.entry;
     if (this.#replay !== undefined) return this.#replay.served.entry;
     return finding !== undefined && this.#leads && !this.#is_as_adopted ? finding.entry : undefined;
@@ -277,6 +297,20 @@ export class Repair {
     };
   }
 
+  /** The entry of a challenge that only the operator can decide. */
+  get undecided_at(): Entry | undefined {
+    const is_waiting = this.#is_uncheckable && this.#trust.is_lost && this.doubt === undefined;
+    const leader = is_waiting ? this.#leader_view : undefined;
+    const challenge = leader && challengeOf(leader);
+    return challenge && entryOfDoubt(challenge);
+  }
+
+  /** Repeats the undecided challenge, in which the replay then counts. */
+  async trustReplay(): Promise<void> {
+    await this.#trust.restore();
+    this.#is_uncheckable = false;
+  }
+
   /** Whether a member needs this leader's state, and may have that of entry `saved`. */
   mayOffer(saved: Entry): boolean {
     // After its own repair, the next audit ends the doubts of those that were right.
@@ -328,8 +362,25 @@ export class Repair {
     };
     this.#condemned_run = this.parts.application.runs;
     this.#challenge = undefined;
+    if (finding.may_challenge) this.#delayReplay();
     this.#setFinding(finding);
     this.#preserve = () => this.#setAside(draft, finding);
+  }
+
+  /** Call when a response has differed. */
+  onDiverged(): void {
+    if (this.parts.application.answers.verdict === 'suspected') this.#delayReplay();
+  }
+
+  #delayReplay(): void {
+    if (!this.#leads) this.#delayed_to_ms = this.parts.time.now_ms() + REPLAY_DELAY_MS;
+  }
+
+  /** Call after an audit in which this node's file was equal to another, or could not be compared with it. */
+  onAgreed(entry: Entry, fingerprint: string): void {
+    // Files that cannot be compared say nothing about a member whose response has differed.
+    const is_disputed = fingerprint === '' && this.#contest.peers.some((doubt) => doubt !== undefined);
+    if (!is_disputed) this.#trust.onAgreed({ entry, fingerprint });
   }
 
   /** The audits of an idle cluster share one entry, and the state may have been edited since the first. */
@@ -400,6 +451,11 @@ export class Repair {
     const { state, application, time } = this.parts;
     const is_serving = this.#leads && application.is_everywhere && runsActiveVersion(state);
     if (is_serving && !this.#has_led) storeResult(this.parts, { led_at: basisOf(state) });
+    this.#trust.poll(is_serving && this.#contest.peers.length === 0);
+    if (time.now_ms() >= (this.#delayed_to_ms ?? Infinity)) {
+      this.#delayed_to_ms = undefined;
+      application.reassess();
+    }
     this.#checkReplay();
     this.#followContest();
     const step = nextRepairStep({
@@ -417,7 +473,9 @@ export class Repair {
     if (this.#working !== undefined || this.#stopping.signal.aborted || time.now_ms() < this.#retry_at_ms) {
       return;
     }
-    this.#track(this.#preserve?.() ?? this.#execute(step));
+    const checkpoint = this.#checkpoint;
+    if (this.#preserve !== undefined) this.#track(this.#preserve());
+    else this.#track(checkpoint === undefined ? this.#execute(step) : this.#passCheckpoint(checkpoint));
   }
 
   #track(working: Promise<void> | undefined): void {
@@ -474,12 +532,29 @@ export class Repair {
     await this.#preserve();
   }
 
+  /** Compares the replay of a challenged leader with the last verified state, once it has reached that. */
+  #passCheckpoint({ entry, fingerprint }: Agreement): Promise<void> | undefined {
+    const { application, snapshots } = this.parts;
+    const challenge = this.#challenge;
+    const has_arrived = application.runs !== challenge?.replaced_run && (application.applied ?? 0) >= entry;
+    if (challenge === undefined || !has_arrived) return undefined;
+    const check = async (): Promise<void> => {
+      const sample = application.start_entry < entry ? await this.#sampleRebuilt(entry) : undefined;
+      if (sample !== undefined) await snapshots.drafts.discard(sample.draft);
+      if (compare(sample?.fingerprint.text ?? '', fingerprint) === 'different') await this.#trust.lose();
+      challenge.checkpoint = undefined;
+      application.reassess();
+    };
+    return check();
+  }
+
   async #recheck(finding: Finding): Promise<void> {
-    const { application, snapshots, log } = this.parts;
+    const { snapshots, log } = this.parts;
     const sample = await this.#sampleRebuilt(finding.entry);
     const outcome = judgeRebuild(finding, sample?.fingerprint.text ?? '', this.#contest.peers);
     const { entry } = finding;
-    if (outcome === 'repaired' && sample !== undefined) {
+    const is_undecided = outcome === 'repaired' && finding.is_challenged && this.#trust.is_lost;
+    if (outcome === 'repaired' && sample !== undefined && !is_undecided) {
       // It supersedes any snapshot of the wrong state.
       await snapshots.drafts.retain(sample.draft);
       this.repairs++;
@@ -488,20 +563,7 @@ export class Repair {
       return this.#storeFinding(undefined);
     }
     if (sample !== undefined) await snapshots.drafts.discard(sample.draft);
-    // An unverified snapshot may contain the difference, and would reproduce even a random one.
-    const is_from_log = application.start_entry <= this.options.verifiedTo();
-    if (finding.is_challenged) {
-      const is_unchanged = outcome === 'confirmed' && this.#challenge?.served.entry === entry;
-      const is_restored = !is_unchanged && (await this.#retainServed());
-      const checked =
-        is_from_log && sample !== undefined ? { entry, fingerprint: finding.result } : undefined;
-      if (outcome === 'confirmed' || is_restored) {
-        // The followers regain their votes, because their states follow from verified snapshots.
-        if (checked === undefined) this.#checked = { entry: entryOf(0) };
-        await this.#dismissChallenge(checked, is_restored);
-        return is_unchanged ? this.#removeSetAside() : undefined;
-      }
-    }
+    if (finding.is_challenged && (await this.#returnToServed(finding, outcome, sample !== undefined))) return;
     const text =
       `the application's state at entry ${entry} still differs after a rebuild. ` +
       'The other state is wrong, the application is nondeterministic, or the programs or the machines differ';
@@ -510,8 +572,34 @@ export class Repair {
     await this.#storeFinding({
       ...finding,
       stage: outcome === 'reproduced' ? outcome : 'unexplained',
-      may_challenge: finding.may_challenge && is_from_log,
+      may_challenge: finding.may_challenge && this.#is_from_log,
     });
+  }
+
+  /** An unverified snapshot may contain the difference, and would reproduce even a random one. */
+  get #is_from_log(): boolean {
+    return this.parts.application.start_entry <= this.options.verifiedTo();
+  }
+
+  /**
+   * Ends a challenge that has not shown the leader's state to be wrong. `outcome` is `repaired` only if its replay is not
+   * trusted. Resolves to whether that was possible.
+   */
+  async #returnToServed(
+    { entry, result }: Finding,
+    outcome: RebuildOutcome,
+    has_saved: boolean,
+  ): Promise<boolean> {
+    const is_unchanged = outcome === 'confirmed' && this.#challenge?.served.entry === entry;
+    const is_restored = !is_unchanged && (await this.#retainServed());
+    if (outcome !== 'confirmed' && !is_restored) return false;
+    const is_proof = this.#is_from_log && has_saved;
+    // The followers regain their votes, because their states follow from verified snapshots.
+    if (!is_proof && outcome !== 'repaired') this.#checked = { entry: entryOf(0) };
+    const checked = is_proof && outcome !== 'repaired' ? { entry, fingerprint: result } : undefined;
+    await this.#dismissChallenge(checked, is_restored);
+    if (is_unchanged) await this.#removeSetAside();
+    return true;
   }
 
   get #file_field(): { readonly set_aside?: string } {
@@ -548,6 +636,9 @@ export class Repair {
       this.#irreplaceable_run = runs;
       return;
     }
+    const { agreement } = this.#trust;
+    // Another application has given the same response as this one before.
+    if (is_response && end <= (agreement?.entry ?? 0)) await this.#trust.lose();
     const { term } = state.proposer;
     if (term === undefined || this.doubt !== undefined || this.#leader_view?.can_rebuild !== true) return;
     const text = `the other nodes have reproduced another result before entry ${end}; rebuilding the leader's state to check it`;
@@ -571,6 +662,7 @@ export class Repair {
       peers,
       served: draft,
       replaced_run: application.runs,
+      checkpoint: agreement?.fingerprint === '' || this.#trust.is_lost ? undefined : agreement,
     };
     const challenged = { ...finding, entry: end, result: reference, reference: result, is_challenged: true };
     this.#preserve = () => this.#setAside(draft, is_response ? undefined : challenged);
@@ -592,13 +684,16 @@ export class Repair {
       doubt === undefined ? (application.applied ?? 0) >= replay.served.entry : application.answers.is_final;
     if (!has_ended) return;
     const outcome = doubt && judgeReplay(doubt, this.#contest.peers, replay.peers);
-    if (outcome === 'shared') {
+    if (outcome === 'shared' && !this.#trust.is_lost) {
       this.#challenge = undefined;
       return;
     }
+    // An unverified snapshot may contain the edit. Files that cannot be compared have no other.
+    const is_unfounded = this.options.verifiedTo() > replay.basis && !this.#is_from_log;
+    const is_undecided = outcome === undefined ? is_unfounded : outcome !== 'random';
     this.#preserve = async () => {
       const is_restored = await this.#retainServed();
-      const checked = outcome === 'undecided' ? undefined : { entry: replay.end, is_replayed: true };
+      const checked = is_undecided ? undefined : { entry: replay.end, is_replayed: true };
       if (doubt === undefined || is_restored) await this.#dismissChallenge(checked, is_restored);
       this.#challenge = undefined;
       this.#preserve = undefined;
@@ -652,7 +747,7 @@ export class Repair {
     if (checked === undefined) {
       const text =
         "a rebuild can neither confirm nor refute the leader's state, so every node keeps its own. If the difference " +
-        'remains, look for nondeterminism with "paxosd conform app", and deploy the fix as a new version';
+        'remains, compare their data, and see "paxosd status" for the remedies';
       log('warn', 'repair-waits', text);
     } else {
       const text = "a rebuild does not give the other nodes' result, so the leader keeps its state";

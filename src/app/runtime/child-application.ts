@@ -94,6 +94,8 @@ export class ChildApplication extends Application {
   auditor: Auditor | undefined;
   /** The first entry that the current run has executed, if any. */
   first_executed: Entry | undefined;
+  /** The last entry that any run has executed. */
+  last_executed: Entry | undefined;
   readonly #starting_state: StartingState;
   /** The last entry whose crashes have caused a rebuild. */
   #rebuilt_for: Entry | undefined;
@@ -393,6 +395,7 @@ export class ChildApplication extends Application {
       onAnswer: (entry, value, actions_digest) => {
         this.assertNamed(entry);
         this.first_executed ??= entry;
+        this.last_executed = entry;
         this.#failures.onProcessed(entry, this.replay_end);
         if (role.passes(entry, value, actions_digest)) {
           driver.dispatchSoon(answerEvent(entry, value, actions_digest));

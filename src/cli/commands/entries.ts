@@ -143,7 +143,10 @@ async function decide(
   process.exitCode = Exit.Failed;
 }
 
-function rewritten(entry: number, { version, different }: Rewritten): string {
+function rewritten(entry: number, { version, different, is_rebuilding }: Rewritten): string {
+  if (is_rebuilding) {
+    return 'The leader is setting its state aside and rebuilding it from the log. "paxosd status" shows the result.';
+  }
   const at = entry.toLocaleString('en');
   const count = different.toLocaleString('en');
   const answers = different === 1 ? 'response sent to clients is' : 'responses sent to clients are';

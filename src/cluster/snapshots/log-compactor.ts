@@ -201,7 +201,7 @@ export class LogCompactor {
     const for_backup = needed?.();
     if (for_backup !== undefined) entries.push(for_backup);
     const for_rebuild = verified?.();
-    if (for_rebuild !== undefined && for_rebuild < this.#target) entries.push(for_rebuild);
+    if (for_rebuild !== undefined) entries.push(for_rebuild);
     const { active_version } = state.learner;
     // Until there is a later snapshot, the application can restart only from that of its cutover.
     if (active_version?.from !== undefined && isObsolete(active_version, snapshots.newest?.entry ?? 0)) {

@@ -440,6 +440,84 @@ describe('integration: audits', function () {
     });
   });
 
+  it("does not challenge the leader with a reading in seconds, although the followers' clocks are ahead", async () => {
+    const all = await audited();
+    const { leader, followers } = await all.roles();
+    for (const node of all.nodes) writeFileSync(`${databaseOf(node)}.clock`, node === leader ? '0' : '1');
+    const cy = Number((await all.client().request('second cy')).value);
+    for (const node of followers) {
+      await node.until(
+        'the end of its replay',
+        ({ audit }) => (audit?.doubt?.stage ?? 'rebuilding') !== 'rebuilding',
+      );
+      expect(node.process.log('app-changed')).to.deep.equal([]);
+    }
+    await expectEqualAfterWrites(all, { ann: 1, bob: 1, cy });
+  });
+
+  describe('if the only follower has replayed a stored date on a later day', () => {
+    /** The leader has stored day 1, and every replay now stores day 2. Returns the command that the status prints. */
+    async function afterLateReplay(
+      request: string,
+    ): Promise<{ all: Cluster; leader: TestNode; command: string }> {
+      const all = await audited();
+      const { leader, followers } = await all.roles();
+      const [late, absent] = followers as [TestNode, TestNode];
+      const setDay = (day: number): void => {
+        for (const node of all.nodes) writeFileSync(`${databaseOf(node)}.clock`, String(day));
+      };
+      setDay(1);
+      await all.client().request('stamp cy');
+      expect(await audit(all)).to.include({ result: 'equal' });
+      await absent.kill();
+      setDay(2);
+      // Without its database, the application replays the log, as one that has none always does.
+      const { pid } = (await late.status())!.app as { pid: number };
+      process.kill(pid, 'SIGSTOP');
+      for (const suffix of ['', '-wal', '-shm']) rmSync(databaseOf(late) + suffix, { force: true });
+      await all.client().request(request);
+      process.kill(pid, 'SIGKILL');
+      const { command } = await problemAt(late, (problem) => problem.command?.includes('rewrite') === true);
+      return { all, leader, command: command! };
+    }
+
+    it('keeps the date that clients saw, also after a restart of the leader', async () => {
+      const { all, leader } = await afterLateReplay('touch bob');
+      expect((await all.client().request('add cy')).value).to.equal('2');
+      await leader.process.end('SIGTERM');
+      await leader.start();
+      await leader.process.logged('repair-waits');
+      expect((await all.client().request('add cy')).value).to.equal('3');
+    });
+
+    it('keeps a response that has shown the date', async () => {
+      const { all } = await afterLateReplay('add cy');
+      expect((await all.client().request('add cy')).value).to.equal('3');
+    });
+
+    for (const [request, balances] of Object.entries({
+      'touch bob': { ann: 1, bob: 2, cy: 2 },
+      'add cy': { ann: 1, bob: 1, cy: 3 },
+    })) {
+      it(`accepts the result of the log on the printed command, after "${request}"`, async () => {
+        const { all, leader, command } = await afterLateReplay(request);
+        const { code, stdout } = await all.command(...command.split(' ').slice(1));
+        expect(code).to.equal(0);
+        expect(stdout).to.include('rebuilding');
+        const { advice } = await problemAt(leader, (problem) => problem.code === 'state-set-aside');
+        await leader.until('the end of its rebuild', ({ ready, audit }) => ready && audit?.doubt === null);
+        await eventually('the end of all doubts', async () => {
+          await audit(all);
+          const statuses = await Promise.all(all.running.map((node) => node.status()));
+          return statuses.every((status) => status?.audit?.doubt === null) || undefined;
+        });
+        await audit(all);
+        for (const node of all.running) expect(balancesIn(databaseOf(node))).to.deep.equal(balances);
+        expect(balancesIn(firstGroup(/ is in (\S+) /, advice))).to.include({ cy: balances.cy - 1 });
+      });
+    }
+  });
+
   it("gives the followers the leader's state if each node reproduces its own", async () => {
     const all = await audited();
     const { leader, followers } = await all.roles();

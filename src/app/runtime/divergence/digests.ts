@@ -70,9 +70,11 @@ export function sentDigests(
   count: number,
   sent_responses: SentResponses,
 ): string {
-  const answers = hasReadVersion(state)
-    ? state.clients.answers
-    : { cache: new ResponseCache(), answered: first };
+  // A leader in doubt may have computed its responses as a follower, from a wrong state.
+  const answers =
+    hasReadVersion(state) && state.clients.answers.is_doubted !== true
+      ? state.clients.answers
+      : { cache: new ResponseCache(), answered: first };
   return digestsOf(answers, first, count, sent_responses);
 }
 

@@ -76,7 +76,9 @@ export class ResponseRecorder {
   recordUpTo(count: number): void {
     const { config, proposer, clients } = this.state;
     const { cache } = clients.answers;
-    const leads = proposer.term !== undefined && config.has_app && hasReadVersion(this.state);
+    // A node that was elected in doubt has sent none of its responses.
+    const has_sent = this.#led || clients.answers.is_doubted !== true;
+    const leads = proposer.term !== undefined && config.has_app && hasReadVersion(this.state) && has_sent;
     // The last responses are still recorded after a step-down.
     if (leads || this.#led) {
       const first = Math.max(this.#next, cache.from);

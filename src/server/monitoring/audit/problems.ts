@@ -37,10 +37,16 @@ const ADVICE: Readonly<Record<StateDoubt['stage'], string>> = {
     'A rebuild gave the same result, so it follows from the log there. If the program or a dependency has ' +
     'changed, restore it, or give the change a new --app-version. Otherwise compare the time zones, locales and ' +
     'libraries of the machines, and look for a clock reading in a response. If a voter is down or runs an earlier ' +
-    'release, start or upgrade it, so that a majority can decide.',
+    'release, start or upgrade it, so that a majority can decide. A new version starts from the leader’s state, ' +
+    'so check first that no one has edited that.',
   unexplained: NO_FAILOVER,
   adopted: NO_FAILOVER,
 };
+
+const UNDECIDED_ADVICE =
+  'Either the application reads the clock, or the leader’s data was changed outside a request. Compare it with ' +
+  'that of another node. If dates or times differ, use the log’s time in a new version, which starts from the ' +
+  `leader’s state. If the data was changed, let the leader set it aside and rebuild it. ${REWRITE_WARNING}`;
 
 /** For a node without audits, which only compares responses. */
 const UNAUDITED_ADVICE =
@@ -57,6 +63,12 @@ interface Divergence {
 export function divergences({ list, reports, has_key }: Inputs): Problem[] {
   const all = list.members.flatMap(({ id, address }): Divergence[] => {
     const report = reports.get(id);
+    const undecided_at = report?.audit?.undecided_at ?? null;
+    if (undecided_at !== null) {
+      const finding = `serves a result that a replay of the log does not reproduce, at entry ${undecided_at}`;
+      const command = commandsVia(address, has_key)(`rewrite ${undecided_at}`);
+      return [{ id, finding, advice: UNDECIDED_ADVICE, command }];
+    }
     const divergence = report && divergenceOf(report, reports);
     if (report === undefined || divergence === undefined) return [];
     const { suggestion } = report;

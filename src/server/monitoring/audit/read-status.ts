@@ -51,6 +51,7 @@ export const auditStatus: Reader<AuditStatus | undefined> = having(
     equal: orNull(equal),
     uncompared: orNull(oneOf(UNCOMPARED_REASONS)),
     doubt: orNull(doubt),
+    undecided_at: orNull(maybeNumber),
     set_aside: listOf(setAside),
     repairs: count,
   }),

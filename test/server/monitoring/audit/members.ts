@@ -12,7 +12,17 @@ export function listOf(third: Partial<MemberStatus> = {}): MemberList {
 }
 
 export function audited(audit: Partial<AuditStatus> = {}): Partial<SelfReport> {
-  return { audit: { equal: null, uncompared: null, doubt: null, set_aside: [], repairs: 0, ...audit } };
+  return {
+    audit: {
+      equal: null,
+      uncompared: null,
+      doubt: null,
+      undecided_at: null,
+      set_aside: [],
+      repairs: 0,
+      ...audit,
+    },
+  };
 }
 
 /** The reports of members 1, 2 and so on, as another node reads them. */

@@ -1,0 +1,57 @@
+import { expect } from 'chai';
+import type { AuditParts } from '../../../src/app/audit/parts.js';
+import { ReplayTrust } from '../../../src/app/audit/replay-trust.js';
+import { entry } from '../../../src/core/types/ids.js';
+
+class Harness {
+  now_ms = 0;
+  readonly active_version = { at: 1 };
+  readonly application = { last_executed: 5 };
+  readonly note = { keep: (change: object) => Promise.resolve(void Object.assign(this.note, change)) };
+  readonly parts = {
+    state: { learner: { active_version: this.active_version, skips: [] } },
+    application: this.application,
+    note: this.note,
+    time: { now_ms: () => this.now_ms },
+  } as unknown as AuditParts;
+  readonly trust = new ReplayTrust(this.parts);
+
+  /** The other members leave for this long, while the leader executes so many writes. */
+  runAlone(duration_ms: number, writes: number): this {
+    this.trust.poll(false);
+    this.application.last_executed += writes;
+    this.trust.poll(true);
+    this.now_ms += duration_ms;
+    this.trust.poll(true);
+    this.trust.poll(false);
+    return this;
+  }
+}
+
+describe("the trust in a leader's replay", () => {
+  it('is lost once the leader has executed writes alone for longer than a restart takes', () => {
+    expect(new Harness().runAlone(30_000, 1).trust.is_lost).to.equal(true);
+  });
+
+  it('survives short absences, and long ones without a write', () => {
+    const harness = new Harness().runAlone(20_000, 1).runAlone(20_000, 1).runAlone(3_600_000, 0);
+    expect(harness.trust.is_lost).to.equal(false);
+  });
+
+  it('stays lost after a restart of the node', () => {
+    expect(new ReplayTrust(new Harness().runAlone(30_000, 1).parts).is_lost).to.equal(true);
+  });
+
+  it('returns when the members agree', () => {
+    const { trust } = new Harness().runAlone(30_000, 1);
+    trust.onAgreed({ entry: entry(7), fingerprint: 'sqlite:a:' });
+    expect(trust.is_lost).to.equal(false);
+  });
+
+  it('starts anew with another version, whose replay need not reproduce an earlier state', () => {
+    const harness = new Harness();
+    harness.trust.onAgreed({ entry: entry(5), fingerprint: 'sqlite:a:' });
+    harness.runAlone(30_000, 1).active_version.at = 9;
+    expect([harness.trust.is_lost, harness.trust.agreement]).to.deep.equal([false, undefined]);
+  });
+});
