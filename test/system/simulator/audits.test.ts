@@ -141,7 +141,7 @@ describe('simulated audits', function () {
   });
 
   it('print a remedy if a new version is deployed after the state that clients saw was lost', async () => {
-    const counters = await expectSuccess(generateAuditPlan(283));
+    const counters = await expectSuccess(generateAuditPlan(123));
     expect(counters.get('operator restored the previous version')).to.equal(1);
     expect(counters.get('operator accepted a lost state')).to.equal(1);
   });
