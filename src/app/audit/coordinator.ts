@@ -153,6 +153,7 @@ export class Coordinator {
       since_audit_ms: now_ms - this.#ended_ms,
       since_write_ms: this.#written_ms === undefined ? undefined : now_ms - this.#written_ms,
       cost_ms: Math.max(0, ...this.#last_parts.map(({ cost_ms }) => cost_ms)),
+      is_small: this.parts.snapshots.state_bytes <= SMALL_STATE_BYTES,
       is_slow: this.isSlow(reports[0]?.part),
       doublings: this.#doublings,
       wants: wishes.includes('snapshot') ? 'snapshot' : wants_audit ? 'audit' : 'nothing',

@@ -6,6 +6,9 @@ const WRITE_DELAY_MS = 10_000;
 /** Routine audits take at most 2% of each node's time. */
 const INTERVAL_PER_COST = 50;
 
+/** Most of the cost of a small state is the start of its reader, which must not delay detection on a slow machine. */
+const SMALL_INTERVAL_PER_COST = 20;
+
 /** Requested audits take at most a fifth, and are at least `MIN_INTERVAL_MS` apart. */
 const REQUESTED_INTERVAL_PER_COST = 5;
 const MIN_INTERVAL_MS = 500;
@@ -23,6 +26,8 @@ export interface AuditSituation {
   readonly since_write_ms: number | undefined;
   /** The time that the slowest member needed for the last audit. */
   readonly cost_ms: number;
+  /** See `SMALL_STATE_BYTES`. */
+  readonly is_small: boolean;
   /** Whether the application's `save` delays requests, so that a failover might have to wait for it. */
   readonly is_slow: boolean;
   readonly doublings: number;
@@ -31,9 +36,10 @@ export interface AuditSituation {
 }
 
 export function isAuditDue(situation: AuditSituation): boolean {
-  const { since_audit_ms, since_write_ms, cost_ms, is_slow, doublings, wants } = situation;
+  const { since_audit_ms, since_write_ms, cost_ms, is_small, is_slow, doublings, wants } = situation;
   const backoff = 2 ** doublings;
-  const routine_ms = backoff * Math.max(WRITE_DELAY_MS, INTERVAL_PER_COST * cost_ms);
+  const per_cost = is_small && !is_slow ? SMALL_INTERVAL_PER_COST : INTERVAL_PER_COST;
+  const routine_ms = backoff * Math.max(WRITE_DELAY_MS, per_cost * cost_ms);
   const requested_ms = backoff * Math.max(MIN_INTERVAL_MS, REQUESTED_INTERVAL_PER_COST * cost_ms);
   // The growth of the log already spaces snapshots by their cost.
   if (wants === 'snapshot' && since_audit_ms >= (backoff - 1) * MIN_INTERVAL_MS) return true;
