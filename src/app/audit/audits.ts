@@ -101,6 +101,7 @@ export class Audits implements Auditor, SnapshotAudits {
       own: () => ({ ...this.report, member: parts.state.config.self }),
       canSave: () => this.#can_save,
       isChecked: () => this.#repair.is_checked,
+      isDistrusted: () => this.#repair.is_distrusted,
       takePart: (announced) => this.#participant.takePart(announced),
     });
   }
@@ -135,7 +136,7 @@ export class Audits implements Auditor, SnapshotAudits {
   }
 
   get report(): AuditReport {
-    const { snapshots } = this.parts;
+    const { application, snapshots } = this.parts;
     const { announced } = this.#coordinator;
     const { part } = this.#participant;
     const { doubt } = this.#repair;
@@ -143,6 +144,7 @@ export class Audits implements Auditor, SnapshotAudits {
     return {
       is_able,
       is_proven: this.#is_proven,
+      applied: entryOf(application.applied ?? 0),
       wants: is_able && this.#participant.misses < MAX_MISSES ? this.#wants : '',
       offer: this.#leads && this.#repair.mayOffer(snapshots.newest) ? snapshots.newest : entryOf(0),
       ...(announced && { announced }),

@@ -48,6 +48,8 @@ export interface CoordinatorOptions {
   readonly canSave: () => boolean;
   /** Whether an audit or a rebuild has ever supported its state. */
   readonly isChecked: () => boolean;
+  /** See `ReplayTrust.is_lost`. The followers have then executed the log too late to outvote it. */
+  readonly isDistrusted: () => boolean;
   /** Starts this node's part. */
   readonly takePart: (announced: AnnouncedAudit) => void;
 }
@@ -201,7 +203,12 @@ export class Coordinator {
     this.has_all_votes = state.learner.membership.voters.every(
       (voter) => results.some(({ member }) => member === voter) || peers.peerState(voter).witness === true,
     );
-    const verdict = judge(leader, followers, quorumSize(state.learner.membership.voters.length));
+    const abstaining = peerAudits(this.parts).filter(
+      ({ member, doubt }) => doubt?.may_challenge === true && !results.some((one) => one.member === member),
+    ).length;
+    const is_protected = leader !== undefined && this.options.isDistrusted();
+    const quorum = is_protected ? Infinity : quorumSize(state.learner.membership.voters.length);
+    const verdict = judge({ leader, followers, abstaining, quorum });
     round.announced = { ...round.announced, ...verdict, is_decided: true };
     this.#is_undecided = followers.some((one) =>
       followers.some(

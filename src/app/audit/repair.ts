@@ -38,7 +38,7 @@ import {
   type RebuildOutcome,
   type RepairStep,
 } from './repair-step.js';
-import { ReplayTrust, type Agreement } from './replay-trust.js';
+import { ReplayTrust, witnessedTo, type Agreement } from './replay-trust.js';
 import { SkippedError, type AuditDraft, type Sample, type Sampler } from './sampler.js';
 
 /** The pause after a step has failed. */
@@ -297,6 +297,10 @@ export class Repair {
     };
   }
 
+  get is_distrusted(): boolean {
+    return this.#trust.is_lost;
+  }
+
   /** The entry of a challenge that only the operator can decide. */
   get undecided_at(): Entry | undefined {
     const is_waiting = this.#is_uncheckable && this.#trust.is_lost && this.doubt === undefined;
@@ -451,7 +455,7 @@ export class Repair {
     const { state, application, time } = this.parts;
     const is_serving = this.#leads && application.is_everywhere && runsActiveVersion(state);
     if (is_serving && !this.#has_led) storeResult(this.parts, { led_at: basisOf(state) });
-    this.#trust.poll(is_serving && this.#contest.peers.length === 0);
+    if (is_serving) this.#trust.poll(witnessedTo(peerAudits(this.parts)));
     if (time.now_ms() >= (this.#delayed_to_ms ?? Infinity)) {
       this.#delayed_to_ms = undefined;
       application.reassess();

@@ -6,6 +6,7 @@
  * date also matches any follower that has executed the log on the same later day.
  */
 import type { Entry } from '../../core/types/ids.js';
+import type { AuditReport } from '../../core/types/message.js';
 import { basisOf, storeResult, type AuditParts } from './parts.js';
 
 /** A leader has run alone if no other application has followed its writes for this long. It exceeds a restart. */
@@ -17,11 +18,16 @@ export interface Agreement {
   readonly fingerprint: string;
 }
 
+/** The entries below this one have been executed elsewhere. A member in doubt has already shown its difference. */
+export function witnessedTo(peers: readonly AuditReport[]): number {
+  return Math.max(0, ...peers.map(({ applied, doubt }) => (doubt === undefined ? applied : Infinity)));
+}
+
 export class ReplayTrust {
+  #witnessed_to = 0;
   #agreement: (Agreement & { readonly basis: Entry }) | undefined;
-  /** The last entry that the application had executed while another one ran. */
-  #witnessed: Entry | undefined;
-  #alone_since_ms: number | undefined;
+  /** A write that no other application has executed, and since when. */
+  #unwitnessed: { readonly entry: number; readonly since_ms: number } | undefined;
 
   constructor(private readonly parts: AuditParts) {}
 
@@ -36,20 +42,25 @@ export class ReplayTrust {
   }
 
   onAgreed(agreement: Agreement): void {
+    this.#unwitnessed = undefined;
     this.#agreement = { ...agreement, basis: basisOf(this.parts.state) };
     if (this.parts.note.distrusted_at !== undefined) storeResult(this.parts, { distrusted_at: undefined });
   }
 
-  /** Call periodically. `is_alone`: the node leads, and no other member's application could be compared. */
-  poll(is_alone: boolean): void {
+  /** Call periodically while the node serves clients, with the result of `witnessedTo`. */
+  poll(witnessed_to: number): void {
     const { state, application, time } = this.parts;
-    if (!is_alone) {
-      this.#witnessed = application.last_executed;
-      this.#alone_since_ms = undefined;
-    } else if (application.last_executed !== this.#witnessed && !this.is_lost) {
-      this.#alone_since_ms ??= time.now_ms();
-      if (time.now_ms() - this.#alone_since_ms < ALONE_MS) return;
-      this.#alone_since_ms = undefined;
+    // After a restart of the node, any entry of the state may have been a write.
+    const entry = application.last_executed ?? application.start_entry - 1;
+    // A report from before a member has left or restarted still counts.
+    this.#witnessed_to = Math.max(this.#witnessed_to, Math.min(witnessed_to, entry + 1));
+    const is_witnessed = this.#witnessed_to > (this.#unwitnessed?.entry ?? entry);
+    if (is_witnessed || this.is_lost) {
+      this.#unwitnessed = undefined;
+      return;
+    }
+    this.#unwitnessed ??= { entry, since_ms: time.now_ms() };
+    if (time.now_ms() - this.#unwitnessed.since_ms >= ALONE_MS) {
       storeResult(this.parts, { distrusted_at: basisOf(state) });
     }
   }

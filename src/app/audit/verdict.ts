@@ -17,14 +17,25 @@ export interface Vote {
 
 export type Verdict = Pick<AnnouncedAudit, 'reference' | 'is_verified' | 'has_difference'>;
 
-/** `leader` is undefined if the leader has not saved its state. `quorum` is a majority of the voters. */
-export function judge(leader: Vote | undefined, followers: readonly Vote[], quorum: number): Verdict {
+export interface Ballot {
+  /** Undefined if the leader has not saved its state. */
+  readonly leader: Vote | undefined;
+  readonly followers: readonly Vote[];
+  /** The members that contest the leader's state, and cannot vote while they rebuild. */
+  readonly abstaining: number;
+  /** A majority of the voters; `Infinity` if the leader must not be outvoted. */
+  readonly quorum: number;
+}
+
+export function judge({ leader, followers, abstaining, quorum }: Ballot): Verdict {
   const votes = leader === undefined ? followers : [leader, ...followers];
   const reference = chooseReference(leader, followers, quorum);
   const rivals = votes.filter(({ fingerprint }) => compare(fingerprint, reference) === 'different');
   const support = sharing(votes, reference).length;
-  const is_ahead = rivals.every(({ fingerprint }) => sharing(votes, fingerprint).length < support);
-  return { reference, is_verified: support >= 2 && is_ahead, has_difference: rivals.length > 0 };
+  const opposition =
+    abstaining + Math.max(0, ...rivals.map(({ fingerprint }) => sharing(votes, fingerprint).length));
+  const is_verified = support >= 2 && support > opposition;
+  return { reference, is_verified, has_difference: rivals.length > 0 || (support >= 2 && !is_verified) };
 }
 
 function sharing(votes: readonly Vote[], fingerprint: string): Vote[] {

@@ -263,6 +263,8 @@ const AUDIT = {
   is_able: FLAG,
   /** Its application's process has executed entries, and then taken part in an audit without differing. */
   is_proven: FLAG,
+  /** Its application has executed the entries below this one. */
+  applied: ENTRY,
   /** `audit` or `snapshot` if the member requests an audit. */
   wants: TEXT,
   announced: optional({ kind: 'object', required: true, fields: ANNOUNCED_AUDIT }),

@@ -1,7 +1,8 @@
 import { expect } from 'chai';
 import type { AuditParts } from '../../../src/app/audit/parts.js';
-import { ReplayTrust } from '../../../src/app/audit/replay-trust.js';
+import { ReplayTrust, witnessedTo } from '../../../src/app/audit/replay-trust.js';
 import { entry } from '../../../src/core/types/ids.js';
+import type { AuditReport } from '../../../src/core/types/message.js';
 
 class Harness {
   now_ms = 0;
@@ -18,12 +19,11 @@ class Harness {
 
   /** The other members leave for this long, while the leader executes so many writes. */
   runAlone(duration_ms: number, writes: number): this {
-    this.trust.poll(false);
+    this.trust.poll(this.application.last_executed + 1);
     this.application.last_executed += writes;
-    this.trust.poll(true);
+    this.trust.poll(0);
     this.now_ms += duration_ms;
-    this.trust.poll(true);
-    this.trust.poll(false);
+    this.trust.poll(0);
     return this;
   }
 }
@@ -36,6 +36,15 @@ describe("the trust in a leader's replay", () => {
   it('survives short absences, and long ones without a write', () => {
     const harness = new Harness().runAlone(20_000, 1).runAlone(20_000, 1).runAlone(3_600_000, 0);
     expect(harness.trust.is_lost).to.equal(false);
+  });
+
+  it('is lost if a member still reports, but its application does not advance', () => {
+    const harness = new Harness();
+    for (const now_ms of [0, 30_000]) {
+      harness.now_ms = now_ms;
+      harness.trust.poll(witnessedTo([{ is_able: true, applied: 5 } as AuditReport]));
+    }
+    expect(harness.trust.is_lost).to.equal(true);
   });
 
   it('stays lost after a restart of the node', () => {

@@ -10,15 +10,16 @@ function vote(text: string, kind = 'sqlite'): Vote {
   };
 }
 
-/** Returns the reference, and whether it is verified. `-` stands for a leader that has not saved. */
+/** Returns the reference, and whether it is verified. `-` stands for a leader that has not saved, and `~` for a member that rebuilds. */
 function verdictOf(votes: string, quorum = 2, kind = 'sqlite'): string {
   const [leader = '-', ...followers] = votes.split(' ');
   const own = leader === '-' ? undefined : vote(leader, kind);
-  const { reference, is_verified, has_difference } = judge(
-    own,
-    followers.map((one) => vote(one, kind)),
+  const { reference, is_verified, has_difference } = judge({
+    leader: own,
+    followers: followers.filter((one) => one !== '~').map((one) => vote(one, kind)),
+    abstaining: followers.filter((one) => one === '~').length,
     quorum,
-  );
+  });
   const words = [
     reference.split(':')[1] ?? 'none',
     is_verified && 'verified',
@@ -51,5 +52,15 @@ describe('the verdict of an audit', () => {
   it('finds no difference in unequal bytes', () => {
     expect(verdictOf('b a a', 2, 'bytes')).to.equal('b');
     expect(verdictOf('a a b', 2, 'bytes')).to.equal('a verified');
+  });
+
+  it('verifies nothing that the rebuilding members could overturn', () => {
+    expect(verdictOf('a a ~ ~', 3)).to.not.include('verified');
+    expect(verdictOf('a a b ~', 3)).to.not.include('verified');
+    expect(verdictOf('a a ~')).to.include('verified');
+  });
+
+  it('never outvotes a leader that has run alone', () => {
+    expect(verdictOf('a? b b', Infinity)).to.equal(verdictOf('a b? b?'));
   });
 });

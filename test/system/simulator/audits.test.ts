@@ -164,6 +164,10 @@ describe('simulated audits', function () {
     expect(counters.get('fault: state revealed on the leader')).to.be.at.least(1);
   });
 
+  it('verify no edit of two nodes while two others rebuild', async () => {
+    await expectSuccess(generateAuditPlan(180));
+  });
+
   itSlow(`keep their properties over ${SEEDS} seeds`, async () => {
     for (let seed = 1; seed <= SEEDS; seed++) await expectSuccess(generateAuditPlan(seed));
   });
