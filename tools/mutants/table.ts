@@ -605,6 +605,7 @@ export const PROTOCOL_MUTANTS = {
     'There is no first snapshot, and without one an application resumes from foreign files.',
     ['cluster/snapshots/snapshot-scheduler', 'return has_version &&', '$& !$on &&'],
     ['app/runtime/resume', 'if (!has_versions', '$& || $on'],
+    ['app/audit/audits', 'note.has_borrowed || snapshots.newest === 0', '$& && !$on'],
   ],
   ...CHECKPOINT_MUTANTS,
   ...AUDIT_MUTANTS,
