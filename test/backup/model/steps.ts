@@ -391,7 +391,7 @@ const outage: Step = {
  */
 const installSnapshot: Step = {
   name: 'install-snapshot',
-  weight: 1,
+  weight: 8,
   needs_calm: true,
   precondition: (world) =>
     isBackedUp(world) && world.nodes.length === MAX_MEMBERS && !world.checker.has_rival,
