@@ -204,7 +204,8 @@ export class Coordinator {
       (voter) => results.some(({ member }) => member === voter) || peers.peerState(voter).witness === true,
     );
     const abstaining = peerAudits(this.parts).filter(
-      ({ member, doubt }) => doubt?.may_challenge === true && !results.some((one) => one.member === member),
+      ({ member, doubt }) =>
+        doubt?.stage === 'rebuilding' && doubt.may_challenge && !results.some((one) => one.member === member),
     ).length;
     const is_protected = leader !== undefined && this.options.isDistrusted();
     const quorum = is_protected ? Infinity : quorumSize(state.learner.membership.voters.length);

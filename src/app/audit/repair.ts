@@ -455,7 +455,7 @@ export class Repair {
     const { state, application, time } = this.parts;
     const is_serving = this.#leads && application.is_everywhere && runsActiveVersion(state);
     if (is_serving && !this.#has_led) storeResult(this.parts, { led_at: basisOf(state) });
-    if (is_serving) this.#trust.poll(witnessedTo(peerAudits(this.parts)));
+    this.#trust.poll(witnessedTo(peerAudits(this.parts)), is_serving);
     if (time.now_ms() >= (this.#delayed_to_ms ?? Infinity)) {
       this.#delayed_to_ms = undefined;
       application.reassess();

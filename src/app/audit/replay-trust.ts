@@ -18,9 +18,12 @@ export interface Agreement {
   readonly fingerprint: string;
 }
 
-/** The entries below this one have been executed elsewhere. A member in doubt has already shown its difference. */
+/** The entries below this one have been executed elsewhere. A challenger has already shown its difference. */
 export function witnessedTo(peers: readonly AuditReport[]): number {
-  return Math.max(0, ...peers.map(({ applied, doubt }) => (doubt === undefined ? applied : Infinity)));
+  return Math.max(
+    0,
+    ...peers.map(({ applied, doubt }) => (doubt?.may_challenge === true ? Infinity : applied)),
+  );
 }
 
 export class ReplayTrust {
@@ -47,15 +50,15 @@ export class ReplayTrust {
     if (this.parts.note.distrusted_at !== undefined) storeResult(this.parts, { distrusted_at: undefined });
   }
 
-  /** Call periodically while the node serves clients, with the result of `witnessedTo`. */
-  poll(witnessed_to: number): void {
-    const { state, application, time } = this.parts;
+  /** Call periodically in every role, with the result of `witnessedTo`. */
+  poll(witnessed_to: number, is_serving: boolean): void {
+    const { state, application, note, time } = this.parts;
     // After a restart of the node, any entry of the state may have been a write.
     const entry = application.last_executed ?? application.start_entry - 1;
     // A report from before a member has left or restarted still counts.
-    this.#witnessed_to = Math.max(this.#witnessed_to, Math.min(witnessed_to, entry + 1));
+    this.#witnessed_to = Math.max(this.#witnessed_to, note.verified_to, Math.min(witnessed_to, entry + 1));
     const is_witnessed = this.#witnessed_to > (this.#unwitnessed?.entry ?? entry);
-    if (is_witnessed || this.is_lost) {
+    if (is_witnessed || !is_serving || this.is_lost) {
       this.#unwitnessed = undefined;
       return;
     }

@@ -8,7 +8,10 @@ class Harness {
   now_ms = 0;
   readonly active_version = { at: 1 };
   readonly application = { last_executed: 5 };
-  readonly note = { keep: (change: object) => Promise.resolve(void Object.assign(this.note, change)) };
+  readonly note = {
+    verified_to: 0,
+    keep: (change: object) => Promise.resolve(void Object.assign(this.note, change)),
+  };
   readonly parts = {
     state: { learner: { active_version: this.active_version, skips: [] } },
     application: this.application,
@@ -19,11 +22,11 @@ class Harness {
 
   /** The other members leave for this long, while the leader executes so many writes. */
   runAlone(duration_ms: number, writes: number): this {
-    this.trust.poll(this.application.last_executed + 1);
+    this.trust.poll(this.application.last_executed + 1, true);
     this.application.last_executed += writes;
-    this.trust.poll(0);
+    this.trust.poll(0, true);
     this.now_ms += duration_ms;
-    this.trust.poll(0);
+    this.trust.poll(0, true);
     return this;
   }
 }
@@ -42,9 +45,19 @@ describe("the trust in a leader's replay", () => {
     const harness = new Harness();
     for (const now_ms of [0, 30_000]) {
       harness.now_ms = now_ms;
-      harness.trust.poll(witnessedTo([{ is_able: true, applied: 5 } as AuditReport]));
+      harness.trust.poll(witnessedTo([{ is_able: true, applied: 5 } as AuditReport]), true);
     }
     expect(harness.trust.is_lost).to.equal(true);
+  });
+
+  it('survives a failover to a node whose last write the former leader has executed too', () => {
+    const harness = new Harness();
+    harness.trust.poll(6, false);
+    for (const now_ms of [0, 30_000]) {
+      harness.now_ms = now_ms;
+      harness.trust.poll(0, true);
+    }
+    expect(harness.trust.is_lost).to.equal(false);
   });
 
   it('stays lost after a restart of the node', () => {
