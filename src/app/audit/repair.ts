@@ -543,9 +543,12 @@ export class Repair {
     const has_arrived = application.runs !== challenge?.replaced_run && (application.applied ?? 0) >= entry;
     if (challenge === undefined || !has_arrived) return undefined;
     const check = async (): Promise<void> => {
-      const sample = application.start_entry < entry ? await this.#sampleRebuilt(entry) : undefined;
-      if (sample !== undefined) await snapshots.drafts.discard(sample.draft);
-      if (compare(sample?.fingerprint.text ?? '', fingerprint) === 'different') await this.#trust.lose();
+      // A run that has loaded this state, or a later one, has not replayed it.
+      if (application.start_entry < entry) {
+        const sample = await this.#sampleRebuilt(entry);
+        if (sample !== undefined) await snapshots.drafts.discard(sample.draft);
+        await this.#trust.onReplayed(sample?.fingerprint.text, fingerprint);
+      }
       challenge.checkpoint = undefined;
       application.reassess();
     };

@@ -7,6 +7,7 @@
  */
 import type { Entry } from '../../core/types/ids.js';
 import type { AuditReport } from '../../core/types/message.js';
+import { compare } from './fingerprint-text.js';
 import { basisOf, storeResult, type AuditParts } from './parts.js';
 
 /** A leader has run alone if no other application has followed its writes for this long. It exceeds a restart. */
@@ -66,6 +67,11 @@ export class ReplayTrust {
     if (time.now_ms() - this.#unwitnessed.since_ms >= ALONE_MS) {
       storeResult(this.parts, { distrusted_at: basisOf(state) });
     }
+  }
+
+  /** Call when a replay has reached the agreement. If it could not be saved there, it has proved nothing. */
+  async onReplayed(replayed: string | undefined, agreed: string): Promise<void> {
+    if (replayed === undefined || compare(replayed, agreed) === 'different') await this.lose();
   }
 
   lose(): Promise<void> {

@@ -60,6 +60,16 @@ describe("the trust in a leader's replay", () => {
     expect(harness.trust.is_lost).to.equal(false);
   });
 
+  it('is lost unless a replay is shown to reproduce the verified state', async () => {
+    const isLostAfter = async (replayed: string | undefined): Promise<boolean> => {
+      const { trust } = new Harness();
+      await trust.onReplayed(replayed, 'sqlite:a:');
+      return trust.is_lost;
+    };
+    const results = await Promise.all(['sqlite:a:', 'sqlite:b:', undefined].map(isLostAfter));
+    expect(results).to.deep.equal([false, true, true]);
+  });
+
   it('stays lost after a restart of the node', () => {
     expect(new ReplayTrust(new Harness().runAlone(30_000, 1).parts).is_lost).to.equal(true);
   });
