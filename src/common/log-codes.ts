@@ -74,6 +74,8 @@ export const LOG_CODES = {
   'backup-ping': 'The `--backup-ping` URL could not be requested.',
   'backup-problem': 'The continuous backup is failing, behind or unverified, or had to start a new timeline.',
   'backup-restore': 'The progress of `--restore-if-empty`.',
+  'backup-delegated':
+    'The leader lacks the log to continue the backup, and asks the other members to upload it.',
   'backup-timeline': 'The timeline to which the cluster is backed up.',
   'call-*': 'An outbound call ended as `call-refused` (info) or `call-unknown` (warn).',
   'call-again': 'An outbound call failed and will be retried.',

@@ -453,7 +453,7 @@ export class NodeBackup {
 
   #askMembers(end: number): Promise<void> {
     const text = `this node's log cannot continue the backup at entry ${end}; asking the other members to upload theirs`;
-    this.#node.log('info', 'backup-timeline', text);
+    this.#node.log('info', 'backup-delegated', text);
     this.#error = '';
     return this.#delegation.request(end);
   }
