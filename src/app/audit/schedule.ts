@@ -3,10 +3,10 @@
 /** A write to a small state is audited after this time. */
 const WRITE_DELAY_MS = 10_000;
 
-/** Routine audits take at most 2% of each node's time. */
+/** Routine audits of a large state take at most 2% of each node's time. */
 const INTERVAL_PER_COST = 50;
 
-/** Most of the cost of a small state is the start of its reader, which must not delay detection on a slow machine. */
+/** Those of a small state may take 5%, so that a slow machine also finds an edit after about `WRITE_DELAY_MS`. */
 const SMALL_INTERVAL_PER_COST = 20;
 
 /** Requested audits take at most a fifth, and are at least `MIN_INTERVAL_MS` apart. */
