@@ -109,7 +109,7 @@ export function respondToDuplicate(
     // Only a keyed request has a digest.
     const is_reused = value_digest !== undefined && !hasDigest(requested.value, value_digest);
     if (is_reused) return refuseReused(agent, out, connection, requested, entry);
-    return respondFromCache(agent, out, connection, requestOf(requested), entry);
+    return respondFromCache(agent, out, connection, requested, entry);
   }
   if (mustBeLoaded(agent, entry)) {
     const value = textOf(requested.value);
@@ -159,18 +159,20 @@ export function hasExecuted({ clients: { answers } }: Pick<AgentState, 'clients'
 
 /**
  * Responds to a duplicate of a compacted entry. The original value is gone, but its response may still be
- * cached.
+ * cached, or be in the snapshot from which the application is about to start.
  */
 function respondFromCache(
   agent: ResponseContext,
   out: Outbox,
   connection: ConnectionId,
-  request: Request,
+  requested: Decree,
   entry: Entry,
 ): void {
-  const { cache } = agent.clients.answers;
-  if (cache.has(entry)) return sendResponse(agent, out, connection, request, entry, cache.get(entry));
-  failEvicted(agent, out, connection, request, entry);
+  const { cache, app } = agent.clients.answers;
+  const request = requestOf(requested);
+  if (cache.has(entry)) sendResponse(agent, out, connection, request, entry, cache.get(entry));
+  else if (app === 'expected') awaitEntry(agent, out, connection, requested, entry);
+  else failEvicted(agent, out, connection, request, entry);
 }
 
 /** Describes the invalid response that the application sent for `entry`, if it was the last such response. */

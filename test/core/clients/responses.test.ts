@@ -83,6 +83,16 @@ describe('core, application responses (spec.md, "Responses")', () => {
     expect(one.client(2, query(0)).replyTexts(2)).to.deep.equal(['0: compacted']);
   });
 
+  it('lets the retry of a compacted entry wait for the snapshot from which the application starts', () => {
+    const one = new OneAgent(0, 3, { has_app: true }).lead().log('x', 1).log('y', 2);
+    one.step({ type: 'compacted', first: entry(2) });
+    one.step({ type: 'app-detached', expected: false }).step({ type: 'app-detached', expected: true });
+    expect(one.client(1, ask(1, 'x')).replyTexts()).to.be.empty;
+    expect(one.client(1, ask(2, 'y')).replyTexts()).to.be.empty;
+    one.step({ type: 'recalled', answers: [[entry(0), 'X']] });
+    expect(one.step(attached(2)).replyTexts()).to.deep.equal(['1: X at 0', '2: answer-forgotten']);
+  });
+
   it('lets a retry wait for a response that a repair has removed from the cache', () => {
     const one = withApp().log('x', 1);
     respond(one, 0, 'wrong').step({ type: 'app-doubted', is_doubted: true, from: entry(0) });
