@@ -116,11 +116,8 @@ describe('integration: an application on the first machine of --join', function 
     // The command that `init` prints has no --join.
     await node.start();
     await node.until('the wait', ({ reason }) => reason?.includes('waiting for a second machine') === true);
-    const outcome = await all
-      .client({ servers: [node.name], timeout_ms: 2_000 })
-      .request(put)
-      .then(() => 'written', String);
-    expect(outcome).to.include('waiting for a second machine');
+    const { raw } = await all.session();
+    expect((await raw.request(1, put).next()).error).to.match(/^overloaded: waiting for a second machine/);
     await node.process.end('SIGTERM');
     await node.start('--serve-alone');
     await all.client({ servers: [node.name] }).request(put);
