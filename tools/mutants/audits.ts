@@ -12,8 +12,11 @@ export const AUDIT_MUTANTS = {
   ],
   leader_is_always_right: [
     "The leader's state is verified whatever its followers have.",
-    ['app/audit/verdict', 'return is_outvoted', '$& && !$on'],
     ['app/audit/verdict', 'const is_verified = support >= 2 && support > opposition', '$& || $on'],
+  ],
+  majority_is_always_right: [
+    'Followers that agree outvote the leader without a rebuild.',
+    ['app/audit/verdict', 'stage === undefined ? leader === undefined', '$& || $on'],
   ],
   challenge_is_ignored: [
     'A leader offers its state to followers that have reproduced another.',

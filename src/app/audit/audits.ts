@@ -56,8 +56,6 @@ export class Audits implements Auditor, SnapshotAudits {
   #cancel: (() => void) | undefined;
   #is_fast = false;
   #is_polling = false;
-  /** See `AuditReport`. A rebuild does not end it, because it concerns the process that has differed. */
-  #is_proven = false;
   /** Whether the current process has yet to be compared. */
   #wants_audit = false;
   /** Whether the backup needs a snapshot. */
@@ -100,8 +98,7 @@ export class Audits implements Auditor, SnapshotAudits {
     this.#coordinator = new Coordinator(parts, {
       own: () => ({ ...this.report, member: parts.state.config.self }),
       canSave: () => this.#can_save,
-      isChecked: () => this.#repair.is_checked,
-      isDistrusted: () => this.#repair.is_distrusted,
+      isUnchecked: () => this.#repair.is_unchecked,
       takePart: (announced) => this.#participant.takePart(announced),
     });
   }
@@ -143,7 +140,6 @@ export class Audits implements Auditor, SnapshotAudits {
     const is_able = this.#is_able;
     return {
       is_able,
-      is_proven: this.#is_proven,
       applied: entryOf(application.applied ?? 0),
       wants: is_able && this.#participant.misses < MAX_MISSES ? this.#wants : '',
       offer: this.#leads && this.#repair.mayOffer(snapshots.newest) ? snapshots.newest : entryOf(0),
@@ -270,7 +266,6 @@ export class Audits implements Auditor, SnapshotAudits {
     if (!this.#repair.onCompared(comparison, verdict)) return 'none';
     const is_agreed = is_verified || this.#has_unequal_bytes;
     if (is_agreed) this.#repair.onAgreed(entry, is_verified ? verdict.reference : '');
-    this.#is_proven ||= is_agreed && (application.first_executed ?? entry) < entry;
     const is_retained = this.#retains(verdict, is_verified, was_in_doubt);
     if (is_verified) {
       application.answers.reset();
@@ -314,7 +309,6 @@ export class Audits implements Auditor, SnapshotAudits {
   #onDoubtChange(): void {
     const stage = this.#repair.doubt?.stage;
     if (stage === 'rebuilding') this.#participant.cancel();
-    if (stage === undefined) this.#is_proven = false;
     this.#wants_audit = stage !== 'rebuilding' && stage !== 'adopted';
     if (this.#cancel !== undefined) this.#schedule();
   }
@@ -445,9 +439,7 @@ export class Audits implements Auditor, SnapshotAudits {
   }
 
   onAttached(): void {
-    const stage = this.#repair.doubt?.stage;
-    if (stage === undefined) this.#is_proven = false;
-    if (stage !== 'adopted') this.#wants_audit = true;
+    if (this.#repair.doubt?.stage !== 'adopted') this.#wants_audit = true;
     this.#participant.misses = 0;
   }
 

@@ -46,10 +46,8 @@ export interface CoordinatorOptions {
   readonly own: () => PeerAudit;
   /** Whether its application could save now, even if that delays clients. */
   readonly canSave: () => boolean;
-  /** Whether an audit or a rebuild has ever supported its state. */
-  readonly isChecked: () => boolean;
-  /** See `ReplayTrust.is_lost`. The followers have then executed the log too late to outvote it. */
-  readonly isDistrusted: () => boolean;
+  /** See `Ballot.is_leader_unchecked`. */
+  readonly isUnchecked: () => boolean;
   /** Starts this node's part. */
   readonly takePart: (announced: AnnouncedAudit) => void;
 }
@@ -196,10 +194,8 @@ export class Coordinator {
   #decide(round: Round, results: readonly PeerAudit[]): void {
     const { state, peers } = this.parts;
     const intact = results.filter(({ part }) => part?.fingerprint !== DAMAGED);
-    const is_checked = this.options.isChecked();
-    const vote = (result: PeerAudit): Vote => voteOf(result, is_checked);
-    const [leader] = intact.filter(({ member }) => member === state.config.self).map(vote);
-    const followers = intact.filter(({ member }) => member !== state.config.self).map(vote);
+    const [leader] = intact.filter(({ member }) => member === state.config.self).map(voteOf);
+    const followers = intact.filter(({ member }) => member !== state.config.self).map(voteOf);
     this.has_all_votes = state.learner.membership.voters.every(
       (voter) => results.some(({ member }) => member === voter) || peers.peerState(voter).witness === true,
     );
@@ -207,9 +203,9 @@ export class Coordinator {
       ({ member, doubt }) =>
         doubt?.stage === 'rebuilding' && doubt.may_challenge && !results.some((one) => one.member === member),
     ).length;
-    const is_protected = leader !== undefined && this.options.isDistrusted();
-    const quorum = is_protected ? Infinity : quorumSize(state.learner.membership.voters.length);
-    const verdict = judge({ leader, followers, abstaining, quorum });
+    const quorum = quorumSize(state.learner.membership.voters.length);
+    const is_leader_unchecked = this.options.isUnchecked();
+    const verdict = judge({ leader, followers, abstaining, quorum, is_leader_unchecked });
     round.announced = { ...round.announced, ...verdict, is_decided: true };
     this.#is_undecided = followers.some((one) =>
       followers.some(
@@ -238,8 +234,6 @@ export class Coordinator {
   }
 }
 
-/** A state that has merely differed from an unchecked leader's, as after an upgrade from 1.1.0, keeps its vote. */
-function voteOf({ part, is_proven, doubt }: PeerAudit, is_leader_checked: boolean): Vote {
-  const is_in_doubt = doubt !== undefined && (is_leader_checked || doubt.stage !== 'reproduced');
-  return { fingerprint: part?.fingerprint ?? '', is_proven, is_in_doubt };
+function voteOf({ part, doubt }: PeerAudit): Vote {
+  return { fingerprint: part?.fingerprint ?? '', stage: doubt?.stage };
 }

@@ -53,6 +53,10 @@ const MAX_FAILED_SAVES = 3;
 /** Bounds the names of the tables in a message, and in the stored finding. */
 const MAX_DETAIL_LENGTH = 200;
 
+const FILES_REPLACED =
+  "the other nodes contest the leader's state, but the program's files have changed since its start, so a rebuild " +
+  'cannot check that state. Restore the files';
+
 export interface RepairOptions {
   readonly sampler: Sampler;
   /** Provides the newest verified snapshot that this node can have. Never rejects. */
@@ -111,7 +115,7 @@ export class Repair {
   #last_audit: AnnouncedAudit | undefined;
   /** `#checked` at the last contest, or at the start, which a contest may have preceded. */
   #contested_after: CheckedState | undefined;
-  /** A run whose files have been replaced, so that a rebuild would run other code. */
+  /** The last run that could not be challenged, because a rebuild would have run other code. */
   #irreplaceable_run: number | undefined;
   /** Whether a rebuild has proved nothing, as from an unverified snapshot. Another would not either. */
   #is_uncheckable = false;
@@ -244,9 +248,9 @@ export class Repair {
     return usable.findLast((entry) => entry <= this.options.verifiedTo()) ?? usable[0];
   }
 
-  /** Whether an audit or a rebuild has ever supported this node's state. */
-  get is_checked(): boolean {
-    return this.#checked.entry > 0;
+  /** See `Ballot.is_leader_unchecked`. Followers that have executed the log much later have no vote even then. */
+  get is_unchecked(): boolean {
+    return this.#checked.entry === 0 && !this.#trust.is_lost;
   }
 
   get #contest(): Contest {
@@ -287,18 +291,13 @@ export class Repair {
     const { term } = state.proposer;
     if (term === undefined) return undefined;
     const can_save = application.is_everywhere && application.can_save_draft && application.has_started;
-    const can_restart = !this.is_replaying && this.#irreplaceable_run !== application.runs;
     return {
       ...this.#contest,
       quorum: quorumSize(state.learner.membership.voters.length),
       successor: this.doubt && this.#successor,
       has_caught_up: (application.applied ?? 0) >= inheritedEnd(term),
-      can_rebuild: can_save && can_restart && !this.#is_uncheckable && !isUpgrading(),
+      can_rebuild: can_save && !this.is_replaying && !this.#is_uncheckable && !isUpgrading(),
     };
-  }
-
-  get is_distrusted(): boolean {
-    return this.#trust.is_lost;
   }
 
   /** The entry of a challenge that only the operator can decide. */
@@ -640,8 +639,9 @@ export class Repair {
     const { runs } = application;
     const { peers } = this.#contest;
     if (!(await application.mayRestart())) {
+      const is_reported = this.#irreplaceable_run === runs;
       this.#irreplaceable_run = runs;
-      return;
+      throw is_reported ? new SkippedError(FILES_REPLACED) : new Error(FILES_REPLACED);
     }
     const { agreement } = this.#trust;
     // Another application has given the same response as this one before.

@@ -1,18 +1,17 @@
 /**
  * Chooses the fingerprint with which the members compare their own (docs/design/audits.md).
  *
- * That is normally the leader's, because clients have seen its state. A majority of the voters can outvote it, but
- * not by a mere change of code: a restarted process counts against a proven leader only once it is proven itself.
+ * That is the leader's, because clients have seen its state. Followers that agree with each other may merely have
+ * read a later time or run changed code, so they outvote only a leader that cannot check itself by a replay.
  */
-import type { AnnouncedAudit } from '../../core/types/message.js';
+import type { AnnouncedAudit, Doubt } from '../../core/types/message.js';
 import { compare } from './fingerprint-text.js';
 
 /** The result of one member. */
 export interface Vote {
   readonly fingerprint: string;
-  readonly is_proven: boolean;
-  /** Such a member may agree with the reference, but cannot outvote it. */
-  readonly is_in_doubt: boolean;
+  /** The stage of the member's doubt, if it has one. */
+  readonly stage: Doubt['stage'] | undefined;
 }
 
 export type Verdict = Pick<AnnouncedAudit, 'reference' | 'is_verified' | 'has_difference'>;
@@ -23,13 +22,16 @@ export interface Ballot {
   readonly followers: readonly Vote[];
   /** The members that contest the leader's state, and cannot vote while they rebuild. */
   readonly abstaining: number;
-  /** A majority of the voters; `Infinity` if the leader must not be outvoted. */
+  /** A majority of the voters. */
   readonly quorum: number;
+  /** Whether neither an audit nor a replay supports the leader's state, as after an upgrade from 1.1.0. */
+  readonly is_leader_unchecked: boolean;
 }
 
-export function judge({ leader, followers, abstaining, quorum }: Ballot): Verdict {
+export function judge(ballot: Ballot): Verdict {
+  const { leader, followers, abstaining } = ballot;
   const votes = leader === undefined ? followers : [leader, ...followers];
-  const reference = chooseReference(leader, followers, quorum);
+  const reference = chooseReference(ballot);
   const rivals = votes.filter(({ fingerprint }) => compare(fingerprint, reference) === 'different');
   const support = sharing(votes, reference).length;
   const opposition =
@@ -42,15 +44,16 @@ function sharing(votes: readonly Vote[], fingerprint: string): Vote[] {
   return votes.filter((vote) => compare(vote.fingerprint, fingerprint) === 'equal');
 }
 
-function chooseReference(leader: Vote | undefined, followers: readonly Vote[], quorum: number): string {
-  const sound = followers.filter(({ is_in_doubt }) => !is_in_doubt);
-  const [largest = []] = sound
-    .map(({ fingerprint }) => sharing(sound, fingerprint))
+function chooseReference({ leader, followers, quorum, is_leader_unchecked }: Ballot): string {
+  const isCounted = ({ stage }: Vote): boolean =>
+    stage === undefined ? leader === undefined : stage === 'reproduced' && is_leader_unchecked;
+  const counted = followers.filter(isCounted);
+  const [largest = []] = counted
+    .map(({ fingerprint }) => sharing(counted, fingerprint))
     .sort((a, b) => b.length - a.length);
   const common = largest[0]?.fingerprint ?? '';
   const is_majority = largest.length >= Math.max(2, quorum);
   if (leader === undefined) return is_majority || largest.length === followers.length ? common : '';
-  const may_outvote = !leader.is_proven || largest.some(({ is_proven }) => is_proven);
-  const is_outvoted = is_majority && may_outvote && compare(leader.fingerprint, common) === 'different';
+  const is_outvoted = is_majority && compare(leader.fingerprint, common) === 'different';
   return is_outvoted ? common : leader.fingerprint;
 }

@@ -261,8 +261,6 @@ const DOUBT = {
 const AUDIT = {
   /** The member could save a state now without delaying clients. */
   is_able: FLAG,
-  /** Its application's process has executed entries, and then taken part in an audit without differing. */
-  is_proven: FLAG,
   /** Its application has executed the entries below this one. */
   applied: ENTRY,
   /** `audit` or `snapshot` if the member requests an audit. */

@@ -135,7 +135,7 @@ describe('Repair', () => {
       repair.poll();
       await ended.promise;
       expect(repair.doubt).to.equal(undefined);
-      return repair.is_checked;
+      return !repair.is_unchecked;
     }
 
     it('counts a rebuild from a verified snapshot as a check', async () => {

@@ -1,16 +1,17 @@
 import { expect } from 'chai';
 import { judge, type Vote } from '../../../src/app/audit/verdict.js';
 
-/** `a` is a proven vote for the state a, `a?` an unproven one, and `a!` one of a member in doubt. */
+const STAGES: Record<string, Vote['stage']> = { '=': 'reproduced', '!': 'unexplained' };
+
+/** `a` is a vote for the state a, `a=` one that a rebuild has reproduced, and `a!` one that it has not. */
 function vote(text: string, kind = 'sqlite'): Vote {
-  return {
-    fingerprint: `${kind}:${text[0]}:`,
-    is_proven: !text.endsWith('?'),
-    is_in_doubt: text.endsWith('!'),
-  };
+  return { fingerprint: `${kind}:${text[0]}:`, stage: STAGES[text.slice(1)] };
 }
 
-/** Returns the reference, and whether it is verified. `-` stands for a leader that has not saved, and `~` for a member that rebuilds. */
+/**
+ * Returns the reference, and whether it is verified. The leader comes first: `-` has not saved, and `a?` is unchecked.
+ * `~` is a member that rebuilds.
+ */
 function verdictOf(votes: string, quorum = 2, kind = 'sqlite'): string {
   const [leader = '-', ...followers] = votes.split(' ');
   const own = leader === '-' ? undefined : vote(leader, kind);
@@ -19,6 +20,7 @@ function verdictOf(votes: string, quorum = 2, kind = 'sqlite'): string {
     followers: followers.filter((one) => one !== '~').map((one) => vote(one, kind)),
     abstaining: followers.filter((one) => one === '~').length,
     quorum,
+    is_leader_unchecked: leader.endsWith('?'),
   });
   const words = [
     reference.split(':')[1] ?? 'none',
@@ -32,15 +34,15 @@ describe('the verdict of an audit', () => {
   for (const [title, votes, expected, quorum] of [
     ['verifies equal states', 'a a a', 'a verified'],
     ["keeps the leader's state against one follower", 'a a b', 'a verified difference'],
-    ['lets a majority outvote the leader', 'b a a', 'a verified difference'],
-    ['needs only one proven process among that majority', 'b a? a', 'a verified difference'],
-    ['does not let restarted processes outvote a proven leader', 'b a? a?', 'b difference'],
-    ['lets them outvote a leader that has restarted too', 'b? a? a?', 'a verified difference'],
-    ['does not let members in doubt outvote the leader', 'b a! a', 'b difference'],
+    ["keeps the leader's state against a majority", 'b a a', 'b difference'],
+    ['leaves a reproduced state to the replay of a checked leader', 'b a= a=', 'b difference'],
+    ['lets such a majority outvote an unchecked leader', 'b? a= a=', 'a verified difference'],
+    ['counts no follower against it before a rebuild', 'b? a= a', 'b difference'],
+    ['counts none that has rebuilt yet another state', 'b? a= a!', 'b difference'],
     ['counts a member in doubt that agrees', 'a a!', 'a verified'],
     ['verifies nothing if all states differ', 'a b c', 'a difference'],
     ['verifies nothing in a pair that differs', 'a b', 'a difference'],
-    ['does not let two of five outvote the leader', 'a b b', 'a difference', 3],
+    ['does not let two of five outvote the leader', 'a? b= b=', 'a difference', 3],
     ['verifies nothing in a tie', 'a a b b', 'a difference', 3],
     ['verifies the followers of a leader that has not saved', '- a a', 'a verified'],
     ['has no reference if those followers differ', '- a b', 'none'],
@@ -58,9 +60,5 @@ describe('the verdict of an audit', () => {
     expect(verdictOf('a a ~ ~', 3)).to.not.include('verified');
     expect(verdictOf('a a b ~', 3)).to.not.include('verified');
     expect(verdictOf('a a ~')).to.include('verified');
-  });
-
-  it('never outvotes a leader that has run alone', () => {
-    expect(verdictOf('a? b b', Infinity)).to.equal(verdictOf('a b? b?'));
   });
 });

@@ -253,6 +253,33 @@ describe('integration: audits', function () {
     await eventually('the acknowledgement', isOver, { poll_ms: 200 });
   });
 
+  it("postpones the check of an edited leader until its program's files are restored", async () => {
+    const all = await cluster({
+      nodes: 3,
+      starting: [],
+      flags: ['--app-on', 'all', ...STABLE_PRIMARY_FLAGS],
+    });
+    const scriptOf = (node: TestNode): string => `${node.directory}-app.mjs`;
+    const source = `import '${PROJECT}dist/test/support/sqlite-app.js';\n`;
+    for (const node of all.nodes) {
+      writeFileSync(scriptOf(node), source);
+      const command = `'${process.execPath}' '${scriptOf(node)}' '${databaseOf(node)}'`;
+      node.own_flags = ['--app', command, '--app-version', 'v1'];
+    }
+    await all.start();
+    await all.client().request('add ann');
+    expect(await audit(all)).to.include({ result: 'equal' });
+    const { leader } = await all.roles();
+    writeFileSync(scriptOf(leader), `${source}// changed\n`);
+    edit(leader);
+    expect(await audit(all)).to.include({ result: 'different' });
+    await leader.process.logged('repair-waits');
+    expect(leader.process.log('repair-waits')[0]?.['msg']).to.include('Restore the files');
+    writeFileSync(scriptOf(leader), source);
+    await leader.until('a repair', ({ audit }) => audit?.repairs === 1);
+    await expectDatabases(all, { ann: 1 });
+  });
+
   it('repairs an edited leader whose response has revealed the edit', async () => {
     const all = await audited();
     const { leader, follower } = await all.roles();
@@ -374,7 +401,6 @@ describe('integration: audits', function () {
       const { leader, followers } = await all.roles();
       const client = all.client();
       const on_leader = `on ${databaseOf(leader)}`;
-      // Followers that agree with each other would outvote the leader.
       await client.request('local di');
       await client.request(`${on_leader} random cy`);
       const cy = await eventually('a commit', () => balancesIn(databaseOf(leader))['cy']);
@@ -453,6 +479,30 @@ describe('integration: audits', function () {
       expect(node.process.log('app-changed')).to.deep.equal([]);
     }
     await expectEqualAfterWrites(all, { ann: 1, bob: 1, cy });
+  });
+
+  it('keeps a stored clock reading if the tick has ended before both followers have executed it', async () => {
+    const all = await audited();
+    const { leader, followers } = await all.roles();
+    for (const node of all.nodes) writeFileSync(`${databaseOf(node)}.clock`, node === leader ? '1 3' : '2 3');
+    await all.client().request('stamp cy');
+    expect(await audit(all)).to.include({ code: 1, result: 'different' });
+    for (const node of followers) {
+      await node.until('an adoption', ({ audit }) => audit?.doubt?.stage === 'adopted');
+    }
+    await expectEqualAfterWrites(all, { ann: 1, bob: 1, cy: 1 });
+  });
+
+  it("keeps the leader's state if both followers reproduce another, as after a change of their code", async () => {
+    const all = await audited();
+    const { leader, followers } = await all.roles();
+    await all.client().request(`on ${databaseOf(leader)} touch cy`);
+    expect(await audit(all)).to.include({ code: 1, result: 'different' });
+    for (const node of followers) {
+      await node.until('an adoption', ({ audit }) => audit?.doubt?.stage === 'adopted');
+    }
+    await expectEqualAfterWrites(all, { ann: 1, bob: 1, cy: 1 });
+    expect((await leader.status())?.audit?.set_aside).to.deep.equal([]);
   });
 
   describe('if the only follower has replayed a stored date on a later day', () => {

@@ -120,6 +120,19 @@ describe('simulated audits', function () {
     expect(counters.get('note: state-adopted')).to.be.at.least(2);
   });
 
+  for (const nodes of [2, 3, 5]) {
+    it(`keep the leader's clock reading if ${nodes - 1} of ${nodes} nodes have read the next second`, async () => {
+      const counters = await expectSuccess(auditPlan(1, nodes, { edits: [], tick_ms: EDIT_MS }));
+      expect(counters.get('note: state-adopted')).to.equal(nodes - 1);
+    });
+  }
+
+  itWithMutants('reveal the mutant majority_is_always_right through such a reading', async () => {
+    const plan = auditPlan(1, 3, { edits: [], tick_ms: EDIT_MS });
+    const { failure } = await withMutantAsync('majority_is_always_right', () => simulate(plan));
+    expect(failure?.message).to.include('lacks the clock reading');
+  });
+
   it('wait for the operator if the only state that clients saw is lost', async () => {
     const actions = [
       { kind: 'hand-over', node: 'leader', to: 0, at_ms: 500 },
@@ -146,7 +159,7 @@ describe('simulated audits', function () {
     expect(counters.get('operator accepted a lost state')).to.equal(1);
   });
 
-  it('withhold a response that the leader computes after it has been outvoted', async () => {
+  it('withhold a response that the leader computes after it has been challenged', async () => {
     const counters = await expectSuccess(generateAuditPlan(444));
     expect(counters.get('fault: state edited on the leader')).to.equal(1);
   });
@@ -178,7 +191,7 @@ describe('simulated audits', function () {
     ['leader_is_always_right', 'an edit on the leader', '23 containment'],
     ['challenge_is_ignored', 'an edit on the leader of two', '23 containment'],
     ['repair_destroys_state', 'an edit on the leader', '23 repair'],
-    ['doubted_state_serves', 'an edit on the leader', '23 containment'],
+    ['doubted_state_serves', 'damage on the leader', '23 containment'],
     ['different_draft_is_retained', 'an edit beside a lagging member', '23 containment'],
   ] as const) {
     itWithMutants(`reveal the mutant ${mutant} through ${plan}`, async () => {

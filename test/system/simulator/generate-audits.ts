@@ -2,7 +2,7 @@ import { steadyPlan, withTokens } from './generate-tokens.js';
 import type { AuditsPlan, Plan, StateEdit, TimedAction } from './world/plan.js';
 import { Random } from './world/random.js';
 
-/** By this time every node has passed its first audits, so it is proven. */
+/** By this time every node has passed its first audits. */
 const FIRST_EDIT_MS = 14_000;
 
 /** An edit is repaired within this time, also after a kill, so that a majority of the states is always right. */

@@ -3,7 +3,7 @@ import { changeVersion } from './change-version.js';
 import { isPoison } from './checkers/program.js';
 import { mustHold } from './report/failure.js';
 import type { Node } from './node/node.js';
-import { FIXED, rulesOf, versionIndex } from './world/plan.js';
+import { FIXED, isNondeterministic, rulesOf, versionIndex } from './world/plan.js';
 import { Random } from './world/random.js';
 import type { World } from './world/world.js';
 
@@ -177,8 +177,7 @@ export class Operator {
       components?.audits?.condition?.suggestion?.command ??
       /has diverged too.* paxosd (rewrite \d+)/.exec(versions?.condition?.text ?? '')?.[1];
     if (components === undefined || command === undefined) return;
-    const is_exempt =
-      plan.audits === undefined || plan.audits.random_one_of !== undefined || states.has_lost_served_edit;
+    const is_exempt = plan.audits === undefined || isNondeterministic(plan) || states.has_lost_served_edit;
     mustHold(is_exempt, '23 repair', () => `an edit needs the operator: ${command}`);
     this.acted_ms = schedule.now_ms;
     counters.add('operator accepted a lost state');

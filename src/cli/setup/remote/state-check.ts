@@ -1,6 +1,6 @@
 /**
- * Runs `paxosd audit` before a rolling restart. A restarted process cannot outvote a leader, and a restart moves the
- * leadership, so a difference is best settled first (docs/design/audits.md, "A wrong leader").
+ * Runs `paxosd audit` before a rolling restart. A restart moves the leadership, and a node in doubt cannot take it,
+ * so a difference is best settled first (docs/design/audits.md, "A wrong leader").
  */
 import { fieldsOf } from '../../../common/tolerant-readers.js';
 import type { DemandedAudit } from '../../../server/monitoring/audit/demand.js';

@@ -7,7 +7,7 @@ import type { AuditReport, Doubt } from '../../../../src/core/types/message.js';
 import { demandAudit } from '../../../../src/server/monitoring/audit/demand.js';
 import { listOf } from './members.js';
 
-const ABLE: AuditReport = { is_able: true, is_proven: true, applied: entry(0), wants: '', offer: entry(0) };
+const ABLE: AuditReport = { is_able: true, applied: entry(0), wants: '', offer: entry(0) };
 
 function outcomeOf(
   is_verified: boolean,

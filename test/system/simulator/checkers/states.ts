@@ -7,7 +7,7 @@ import type { Machine } from '../node/process.js';
 import { TokenDatabase } from '../node/token-database.js';
 import { mustHold } from '../report/failure.js';
 import { DIRECTORY } from '../world/disk.js';
-import { rulesOf, versionIndex, type StateEdit } from '../world/plan.js';
+import { isNondeterministic, rulesOf, versionIndex, type StateEdit } from '../world/plan.js';
 import type { World } from '../world/world.js';
 
 /** Ends each write response of an application whose edited row shows in its responses. Clients receive it without. */
@@ -17,6 +17,8 @@ export const WRONG_RESPONSE = ' (wrong)';
 const MAX_FINDINGS_PER_EDIT_AND_NODE = 3;
 
 const FINGERPRINT_MS = 30;
+
+const SERVED_READING = 'second 0';
 
 /** The parts of a saved file that a fingerprint covers: the program's state, and the table that no response shows. */
 function tablesOf(text: string): { readonly state: string; readonly hidden: string } {
@@ -56,6 +58,8 @@ export class StateChecker {
   readonly #answered = new Set<number>();
   /** Kills the edited node at some step of its repair. */
   #kill: (() => void) | undefined;
+  /** The write that stores a clock reading, and when it was first executed. */
+  #tick: { readonly entry: number; readonly at_ms: number } | undefined;
 
   constructor(private readonly world: World) {}
 
@@ -79,6 +83,16 @@ export class StateChecker {
       if (kill_after_ms === undefined) continue;
       this.#kill = () => void schedule.after(kill_after_ms, () => node.crashFor(random.chance(0.5), 300));
     }
+  }
+
+  /** The clock reading that a node stores as it executes a write, if any. See `AuditsPlan.tick_ms`. */
+  readingAt(node: number, entry: number): string | undefined {
+    const { plan, schedule } = this.world;
+    const leads = this.nodes[node]?.state?.proposer.term !== undefined;
+    const is_due = leads && schedule.now_ms >= (plan.audits?.tick_ms ?? Infinity);
+    if (is_due) this.#tick ??= { entry, at_ms: schedule.now_ms };
+    if (entry !== this.#tick?.entry) return undefined;
+    return `second ${Math.floor((schedule.now_ms - this.#tick.at_ms) / 1_000) + (leads ? 0 : 1)}`;
   }
 
   inspectorOf(machine: Machine, after: (ms: number, done: () => void) => unknown): FileInspector {
@@ -123,13 +137,13 @@ export class StateChecker {
     mustHold(has_cause, '23 false alarm', () => `node ${node} reports a difference between correct states`);
     if (this.#editOf(node) !== undefined) this.#condemned.set(node, this.nodes[node]!.incarnation);
     const limit = MAX_FINDINGS_PER_EDIT_AND_NODE * this.nodes.length * (audits?.edits.length ?? Infinity);
-    const is_bounded = audits?.random_one_of !== undefined || ++this.#findings <= limit;
+    const is_bounded = isNondeterministic(this.world.plan) || ++this.#findings <= limit;
     mustHold(is_bounded, '23 repair', () => `node ${node} is repaired again and again`);
   }
 
   #editOf(node: number): string | undefined {
     const hidden = databaseOf(this.nodes[node])?.hidden ?? '';
-    return hidden === '' || this.world.plan.audits?.random_one_of !== undefined ? undefined : hidden;
+    return hidden === '' || isNondeterministic(this.world.plan) ? undefined : hidden;
   }
 
   /** Call when a node sends a client the application's response. `written` is the entry, unless it is a read. */
@@ -162,7 +176,7 @@ export class StateChecker {
     }
     this.#condemned.delete(node);
     this.#served.delete(node);
-    if (hidden === '' || this.world.plan.audits?.random_one_of !== undefined) return;
+    if (hidden === '' || isNondeterministic(this.world.plan)) return;
     const is_own = this.#edits.get(node)?.has(hidden) === true;
     mustHold(is_own, '23 containment', () => `node ${node} loads "${hidden}" from another node`);
   }
@@ -188,8 +202,7 @@ export class StateChecker {
     const snapshots = this.nodes[node]!.disk.durableSnapshots.filter((one) => one.entry === entry);
     const isClean = ({ files }: (typeof snapshots)[number]): boolean =>
       tablesOf(String(files[0]?.bytes)).hidden === '';
-    const is_exempt =
-      this.world.plan.audits === undefined || this.world.plan.audits.random_one_of !== undefined;
+    const is_exempt = this.world.plan.audits === undefined || isNondeterministic(this.world.plan);
     mustHold(
       is_exempt || snapshots.some(isClean),
       '23 containment',
@@ -205,12 +218,15 @@ export class StateChecker {
     const are_equal = new Set(nodes.map((node) => databaseOf(node)?.hidden)).size === 1;
     const active = versionIndex(this.world.checker.model.responses.version ?? 'v0');
     const is_fixed = rulesOf(this.world.plan, active)?.is_deterministic === true;
-    if (audits.random_one_of === undefined || is_fixed) {
+    if (!isNondeterministic(this.world.plan) || is_fixed) {
       const wrong = nodes.find(
         (node) => this.#editOf(node.index) !== undefined || statusOf(node)?.doubt !== null,
       );
       if (wrong) return `node ${wrong.index} is not repaired: ${JSON.stringify(statusOf(wrong))}`;
       return are_equal ? undefined : 'the states of a deterministic version differ';
+    }
+    if (this.#tick !== undefined && nodes.some((node) => databaseOf(node)?.hidden !== SERVED_READING)) {
+      return 'a node lacks the clock reading that the leader has served';
     }
     const is_reported = nodes.some(
       (node) => statusOf(node)?.doubt !== null || statusOf(node)?.set_aside.length,

@@ -254,7 +254,6 @@ export interface VersionsPlan {
   readonly slow?: { readonly entries: readonly number[]; readonly ms?: number };
 }
 
-/** The faults of a database that the application commits on request. All default to none. */
 /** A change of databases outside any request. */
 export interface StateEdit {
   /** The leader's, or those of this many followers. */
@@ -270,10 +269,18 @@ export interface AuditsPlan {
   readonly edits: readonly StateEdit[];
   /** One write in this many stores a random number that no response shows. */
   readonly random_one_of?: number;
+  /** The first write after this time stores the second, which ends between the leader's execution and the others'. */
+  readonly tick_ms?: number;
   /** Whether equal states are saved as different bytes. */
   readonly has_unordered_files?: boolean;
 }
 
+/** Whether the application stores something that does not follow from the log. */
+export function isNondeterministic({ audits }: Plan): boolean {
+  return audits?.random_one_of !== undefined || audits?.tick_ms !== undefined;
+}
+
+/** The faults of a database that the application commits on request. All default to none. */
 export interface TokenPlan {
   /** Probability that the application commits by itself after a write. */
   readonly own_commits?: number;

@@ -22,7 +22,7 @@ const REPAIR_CODES: ReadonlySet<string> = new Set(['state-differs', 'state-repai
 
 interface Edit {
   readonly node: TestNode;
-  /** If too few nodes agree to outvote a leader, its correct followers rebuild first. */
+  /** The correct followers of an edited leader rebuild first. */
   has_led: boolean;
   readonly lines_of_others: string[];
 }
