@@ -380,7 +380,7 @@ export class Audits implements Auditor, SnapshotAudits {
 
   get status(): AuditStatus {
     const { snapshots, time } = this.parts;
-    const { doubt, finding, undecided_at, repairs } = this.#repair;
+    const { doubt, finding, undecided_at, postponed_at, repairs } = this.#repair;
     const equal = this.#equal;
     return {
       equal:
@@ -396,6 +396,7 @@ export class Audits implements Auditor, SnapshotAudits {
               detail: finding?.detail ?? '',
             },
       undecided_at: undecided_at ?? null,
+      postponed_at: postponed_at ?? null,
       set_aside: snapshots.set_aside.states,
       repairs,
     };

@@ -146,10 +146,10 @@ function isConceded(own: Doubt, peers: LeaderView['peers']): boolean {
   );
 }
 
-/** Whether another member's state may yet prevail over this node's. */
+/** Whether another member's state may yet prevail over this node's. A reproduced state votes only in the next audit. */
 export function isContested(contest: Contest): boolean {
-  const isAwaited = (doubt: Doubt): boolean =>
-    doubt.stage === 'rebuilding' || (doubt.stage === 'reproduced' && !contest.has_all_votes);
+  const isAwaited = ({ stage, needs_state }: Doubt): boolean =>
+    stage === 'rebuilding' || (stage === 'reproduced' && !(needs_state && contest.has_all_votes));
   return openDoubts(contest).some((doubt) => isAwaited(doubt) || isChallenge(doubt));
 }
 

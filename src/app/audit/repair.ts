@@ -121,7 +121,7 @@ export class Repair {
   #is_uncheckable = false;
   /** See `DoubtInputs`. */
   #differs_again = false;
-  /** An application that has once needed another's state is not known to be deterministic. */
+  /** An application that has needed another's state is not known to be deterministic, until an audit has verified it. */
   #has_adopted = false;
   #offer: { readonly entry: Entry; readonly member: AgentIndex } | undefined;
 
@@ -302,8 +302,16 @@ export class Repair {
 
   /** The entry of a challenge that only the operator can decide. */
   get undecided_at(): Entry | undefined {
-    const is_waiting = this.#is_uncheckable && this.#trust.is_lost && this.doubt === undefined;
-    const leader = is_waiting ? this.#leader_view : undefined;
+    return this.#is_uncheckable && this.#trust.is_lost ? this.#challenged_at : undefined;
+  }
+
+  /** The entry of a challenge that waits until the program's files are restored. */
+  get postponed_at(): Entry | undefined {
+    return this.#irreplaceable_run === this.parts.application.runs ? this.#challenged_at : undefined;
+  }
+
+  get #challenged_at(): Entry | undefined {
+    const leader = this.doubt === undefined ? this.#leader_view : undefined;
     const challenge = leader && challengeOf(leader);
     return challenge && entryOfDoubt(challenge);
   }
@@ -418,6 +426,7 @@ export class Repair {
     const is_by_response = finding.reference === '' && finding.stage === 'adopted';
     if (!is_tested || !(is_equal || is_by_response)) return false;
     log('info', 'state-repaired', "the application's state no longer differs", { entry });
+    if (is_equal) this.#has_adopted = false;
     this.#setFinding(undefined);
     storeResult(this.parts, { finding: undefined });
     if (finding.stage === 'reproduced' && this.#wasSetAsideRight(finding, reference)) {
@@ -643,6 +652,7 @@ export class Repair {
       this.#irreplaceable_run = runs;
       throw is_reported ? new SkippedError(FILES_REPLACED) : new Error(FILES_REPLACED);
     }
+    this.#irreplaceable_run = undefined;
     const { agreement } = this.#trust;
     // Another application has given the same response as this one before.
     if (is_response && end <= (agreement?.entry ?? 0)) await this.#trust.lose();

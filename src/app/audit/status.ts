@@ -35,6 +35,8 @@ export interface AuditStatus {
   } | null;
   /** On the leader: the entry of a difference that may be an edit or a clock reading, so the operator must decide. */
   readonly undecided_at: number | null;
+  /** On the leader: the entry of a difference that it cannot check, because the program's files have changed. */
+  readonly postponed_at: number | null;
   /** The states that repairs have replaced, until the operator deletes their files. See `SetAsideState`. */
   readonly set_aside: readonly {
     readonly kind: StateKind;

@@ -167,6 +167,11 @@ describe("the offer of a leader's state", () => {
     expect(mayOffer(entry(12), leaderWith(doubts))).to.equal(true);
   });
 
+  it('waits until an audit has counted the vote of a follower that has just reproduced its state', () => {
+    const counted = { ...STATE_REPRODUCED, may_challenge: false };
+    expect(mayOffer(entry(12), leaderWith([counted, { ...counted, needs_state: false }]))).to.equal(false);
+  });
+
   it('is made for a verified state, and to a nondeterministic follower', () => {
     expect(mayOffer(entry(12), leaderWith([REPRODUCED], { checked_to: entry(12) }))).to.equal(true);
     expect(mayOffer(entry(12), leaderWith([{ ...REPRODUCED, stage: 'unexplained' }]))).to.equal(true);

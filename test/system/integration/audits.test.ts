@@ -10,7 +10,8 @@ import { snapshotsPath } from '../../../src/snapshots/files.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS, type Cluster, type TestNode } from '../../support/cluster.js';
 import { firstGroup } from '../../support/patterns.js';
-import { eventually, PROJECT } from '../../support/process.js';
+import { eventually, PAXOSD, PROJECT } from '../../support/process.js';
+import { describeWithReleases, releasedScript } from '../../support/releases.js';
 import { scrape } from '../monitoring/promtool.js';
 
 const APP = `'${process.execPath}' '${PROJECT}dist/test/support/sqlite-app.js'`;
@@ -101,6 +102,12 @@ describe('integration: audits', function () {
 
   /** Returns a cluster whose processes have passed an audit, with the balances `ann: 1` and `bob: 1`. */
   async function audited(...flags: string[]): Promise<Cluster> {
+    const all = await withBalances(flags);
+    expect(await audit(all)).to.include({ code: 0, result: 'equal' });
+    return all;
+  }
+
+  async function withBalances(flags: string[], script = PAXOSD): Promise<Cluster> {
     const all = await cluster({
       nodes: 3,
       starting: [],
@@ -108,12 +115,12 @@ describe('integration: audits', function () {
     });
     for (const node of all.nodes) {
       node.own_flags = ['--app', `${APP} '${databaseOf(node)}'`, '--app-version', 'v1'];
+      node.script = script;
     }
     await all.start();
     const client = all.client();
     await client.request('add ann');
     await client.request('add bob');
-    expect(await audit(all)).to.include({ code: 0, result: 'equal' });
     return all;
   }
 
@@ -273,11 +280,52 @@ describe('integration: audits', function () {
     writeFileSync(scriptOf(leader), `${source}// changed\n`);
     edit(leader);
     expect(await audit(all)).to.include({ result: 'different' });
-    await leader.process.logged('repair-waits');
-    expect(leader.process.log('repair-waits')[0]?.['msg']).to.include('Restore the files');
+    const { text } = await problemAt(leader, ({ advice }) => advice.startsWith('Restore the files'));
+    expect(text).to.include(`node ${all.nodes.indexOf(leader) + 1} differs`);
     writeFileSync(scriptOf(leader), source);
     await leader.until('a repair', ({ audit }) => audit?.repairs === 1);
     await expectDatabases(all, { ann: 1 });
+  });
+
+  it('repairs an edited leader whose followers have once adopted its state', async () => {
+    const all = await audited();
+    const { leader, followers } = await all.roles();
+    for (const node of all.nodes) writeFileSync(`${databaseOf(node)}.clock`, node === leader ? '1' : '2 3');
+    await all.client().request('stamp cy');
+    await audit(all);
+    for (const node of followers) await node.process.logged('state-adopted');
+    await expectEqualAfterWrites(all, { ann: 1, bob: 1, cy: 1 });
+    const balances = balancesIn(databaseOf(leader));
+    edit(leader);
+    await audit(all);
+    await leader.until('a repair', ({ audit }) => audit?.repairs === 1);
+    await expectDatabases(all, balances);
+  });
+
+  describeWithReleases('during an upgrade from 1.1.0', () => {
+    it('repairs an edited leader whose followers are upgraded one after the other', async () => {
+      const all = await withBalances([], await releasedScript('1.1.0'));
+      const { leader, followers } = await all.roles();
+      const [second, third] = followers as [TestNode, TestNode];
+      const upgrade = async (node: TestNode): Promise<void> => {
+        await node.process.end('SIGTERM');
+        node.script = PAXOSD;
+        await node.start();
+      };
+      edit(leader);
+      await upgrade(leader);
+      await eventually('the transfer', async () => {
+        const { code } = await all.command('transfer-leader', leader.name, '--ask', second.name);
+        return code === 0 || undefined;
+      });
+      await all.client().request('touch bob');
+      await upgrade(second);
+      await second.until('its rebuild', ({ audit }) => audit?.doubt?.stage === 'reproduced');
+      await audit(all);
+      await upgrade(third);
+      await leader.until('its set-aside state', ({ audit }) => audit?.set_aside[0]?.kind === 'leader');
+      await expectEqualAfterWrites(all, { ann: 1, bob: 2 });
+    });
   });
 
   it('repairs an edited leader whose response has revealed the edit', async () => {

@@ -48,6 +48,10 @@ const UNDECIDED_ADVICE =
   'that of another node. If dates or times differ, use the log’s time in a new version, which starts from the ' +
   `leader’s state. If the data was changed, let the leader set it aside and rebuild it. ${REWRITE_WARNING}`;
 
+const POSTPONED_ADVICE =
+  'Restore the files on every node, and the leader checks its state by itself. A new version would copy that state ' +
+  'to every node unchecked, so deploy one instead only if no one has changed the leader’s data outside a request.';
+
 /** For a node without audits, which only compares responses. */
 const UNAUDITED_ADVICE =
   'It is a different version or is nondeterministic. Start that node with the previous program.';
@@ -58,6 +62,8 @@ interface Divergence {
   readonly finding: string;
   readonly advice: string;
   readonly command?: string;
+  /** Whether it concerns the leader's state, which the other remedies assume to be the right one. */
+  readonly is_blocking?: true;
 }
 
 export function divergences({ list, reports, has_key }: Inputs): Problem[] {
@@ -67,7 +73,14 @@ export function divergences({ list, reports, has_key }: Inputs): Problem[] {
     if (undecided_at !== null) {
       const finding = `serves a result that a replay of the log does not reproduce, at entry ${undecided_at}`;
       const command = commandsVia(address, has_key)(`rewrite ${undecided_at}`);
-      return [{ id, finding, advice: UNDECIDED_ADVICE, command }];
+      return [{ id, finding, advice: UNDECIDED_ADVICE, command, is_blocking: true }];
+    }
+    const postponed_at = report?.audit?.postponed_at ?? null;
+    if (postponed_at !== null) {
+      const finding =
+        `differs from the other nodes at entry ${postponed_at}, and cannot be checked because the program’s files ` +
+        'have changed since its start';
+      return [{ id, finding, advice: POSTPONED_ADVICE, is_blocking: true }];
     }
     const divergence = report && divergenceOf(report, reports);
     if (report === undefined || divergence === undefined) return [];
@@ -76,15 +89,15 @@ export function divergences({ list, reports, has_key }: Inputs): Problem[] {
     // The remedies of a new version already end with the rewrite.
     const last = report.reason_code === 'app-diverged' ? ' As a last resort, accept this node’s state.' : '';
     const advice = `It cannot serve requests: ${suggestion.text}.${last} ${REWRITE_WARNING}`;
-    return [{ ...divergence, advice, command: commandsVia(address, has_key)(suggestion.command) }];
+    const command = commandsVia(address, has_key)(suggestion.command);
+    return [{ ...divergence, advice, command, is_blocking: true }];
   });
-  // The other remedies assume that the leader has the state that clients saw.
-  const is_blocked = all.some(({ command }) => command !== undefined);
+  const is_blocked = all.some(({ is_blocking }) => is_blocking);
   return all.map((divergence) => {
-    const { id, finding, advice, command } = divergence;
+    const { id, finding, advice, command, is_blocking } = divergence;
     // Nodes that differ alike have one cause, so the first problem names them all.
     const alike = all.filter((other) => other.finding === finding && other.advice === advice);
-    const is_shown = command !== undefined || (!is_blocked && alike[0] === divergence);
+    const is_shown = is_blocking === true || (!is_blocked && alike[0] === divergence);
     const ids = is_shown ? alike.map((other) => other.id) : [id];
     return {
       text: `The application on ${nodesText(ids)} ${finding}.`,

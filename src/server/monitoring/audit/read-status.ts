@@ -52,6 +52,7 @@ export const auditStatus: Reader<AuditStatus | undefined> = having(
     uncompared: orNull(oneOf(UNCOMPARED_REASONS)),
     doubt: orNull(doubt),
     undecided_at: orNull(maybeNumber),
+    postponed_at: orNull(maybeNumber),
     set_aside: listOf(setAside),
     repairs: count,
   }),

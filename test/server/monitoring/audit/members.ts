@@ -18,6 +18,7 @@ export function audited(audit: Partial<AuditStatus> = {}): Partial<SelfReport> {
       uncompared: null,
       doubt: null,
       undecided_at: null,
+      postponed_at: null,
       set_aside: [],
       repairs: 0,
       ...audit,
