@@ -1,6 +1,7 @@
 /**
  * Durations in messages, tables and pages. They are here because the status page may import only the core.
  */
+import { grouped } from './grouped.js';
 
 const MINUTE_S = 60;
 const HOUR_S = 60 * MINUTE_S;
@@ -20,7 +21,7 @@ export function durationText(ms: number): string {
 
 /** Formats a measurement in which fractions of a second matter, such as `0.42 ms` or `1.5 s`. */
 export function latencyText(ms: number): string {
-  if (ms < 1000) return `${ms.toLocaleString('en', { maximumSignificantDigits: 2 })} ms`;
+  if (ms < 1000) return `${grouped(Number(ms.toPrecision(2)))} ms`;
   const seconds = ms / 1000;
-  return `${seconds.toLocaleString('en', { maximumFractionDigits: seconds < 10 ? 1 : 0 })} s`;
+  return `${grouped(Number(seconds.toFixed(seconds < 10 ? 1 : 0)))} s`;
 }

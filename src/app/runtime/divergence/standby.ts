@@ -13,6 +13,7 @@
  *   proves nothing beyond its snapshot.
  */
 import { ResponseCache } from '../../../core/collections/response-cache.js';
+import { grouped } from '../../../core/types/grouped.js';
 import { entry as entryOf, type Entry } from '../../../core/types/ids.js';
 import type { Value } from '../../../core/types/value.js';
 import { printable } from '../../../common/logging.js';
@@ -166,14 +167,14 @@ export class Standby {
       run.first_answered = entryOf(Math.min(entry, run.first_answered ?? entry));
       run.compared++;
       const difference = digest === given.digest ? undefined : given;
-      this.#count(entry, difference);
+      this.#grouped(entry, difference);
       if (difference === undefined) continue;
       run.different++;
       run.first ??= difference;
     }
   }
 
-  #count(entry: Entry, difference: Difference | undefined): void {
+  #grouped(entry: Entry, difference: Difference | undefined): void {
     const seen = this.#seen;
     if (entry < seen.end) return;
     seen.end = entryOf(entry + 1);
@@ -229,25 +230,17 @@ export class Standby {
 /** Maximum displayed length of a request or response. */
 const MAX_TEXT_LENGTH = 60;
 
-/** Every greeting describes the comparison, and `toLocaleString` is many times slower. */
-let count_format: Intl.NumberFormat | undefined;
-
-function count(n: number): string {
-  count_format ??= new Intl.NumberFormat('en');
-  return count_format.format(n);
-}
-
 /**
  * Describes how the responses of version `own` compare with those of the active version. `withoutQuotedValues`
  * depends on the wording.
  */
 export function describe({ compared, different, first }: Comparisons, active_version = '', own = ''): string {
-  const matching = `matches ${count(compared - different)} of ${count(compared)} responses`;
+  const matching = `matches ${grouped(compared - different)} of ${grouped(compared)} responses`;
   if (first === undefined) return matching;
   const { entry, asked: request = '', told: sent = '', answer } = first;
   const width = Math.max(active_version.length, own.length);
   const line = (version: string, text: string): string => `  ${version.padEnd(width)}  ${short(text)}`;
-  const what = `${matching}; the first difference is at entry ${count(entry)}${request === '' ? '' : `: ${short(request)}`}`;
+  const what = `${matching}; the first difference is at entry ${grouped(entry)}${request === '' ? '' : `: ${short(request)}`}`;
   if (sent === answer && sent !== '') {
     return `${what}\n  The responses are equal, but their alarms or calls differ.`;
   }
