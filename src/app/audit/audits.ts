@@ -229,8 +229,9 @@ export class Audits implements Auditor, SnapshotAudits {
   #storeVerified(): void {
     const { snapshots, note } = this.parts;
     const { entry = entryOf(0), id } = this.#decided ?? {};
-    // A node that has not saved in that audit has fetched the snapshot from one that has.
-    const is_fetched = this.#may_fetch && snapshots.newest === entry && this.#participant.part?.id !== id;
+    // A node that has not saved in that audit may have fetched the snapshot from one that has.
+    const has_arrived = this.#may_fetch && snapshots.newest === entry && !snapshots.is_newest_own;
+    const is_fetched = has_arrived && this.#participant.part?.id !== id;
     if (is_fetched && !note.has_borrowed && entry > this.verified_to) this.verified_to = entry;
     const newest = snapshots.kept.findLast((saved) => saved <= this.verified_to) ?? entryOf(0);
     if (newest > note.verified_to) storeResult(this.parts, { verified_to: newest });

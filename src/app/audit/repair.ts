@@ -417,16 +417,16 @@ export class Repair {
       this.#checked = { entry, fingerprint: reference };
       this.#is_uncheckable = false;
     }
+    // An adopted state is equal by construction, until it has executed entries.
+    const is_tested = finding?.stage !== 'adopted' || (application.first_executed ?? entry) < entry;
+    if (is_equal && is_tested) this.#has_adopted = false;
     if (finding === undefined) {
       if (note.conceded_at !== undefined) storeResult(this.parts, { conceded_at: undefined });
       return true;
     }
-    // An adopted state is equal by construction, until it has executed entries.
-    const is_tested = finding.stage !== 'adopted' || (application.first_executed ?? entry) < entry;
     const is_by_response = finding.reference === '' && finding.stage === 'adopted';
     if (!is_tested || !(is_equal || is_by_response)) return false;
     log('info', 'state-repaired', "the application's state no longer differs", { entry });
-    if (is_equal) this.#has_adopted = false;
     this.#setFinding(undefined);
     storeResult(this.parts, { finding: undefined });
     if (finding.stage === 'reproduced' && this.#wasSetAsideRight(finding, reference)) {
@@ -591,9 +591,14 @@ export class Repair {
     });
   }
 
-  /** An unverified snapshot may contain the difference, and would reproduce even a random one. */
+  /**
+   * An unverified snapshot may contain the difference, and would reproduce even a random one. That of a cutover is
+   * right by definition, because the log names it.
+   */
   get #is_from_log(): boolean {
-    return this.parts.application.start_entry <= this.options.verifiedTo();
+    const { state, application } = this.parts;
+    const { start_entry } = application;
+    return start_entry <= this.options.verifiedTo() || start_entry === state.learner.active_version?.from;
   }
 
   /**

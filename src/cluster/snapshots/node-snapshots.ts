@@ -328,6 +328,11 @@ export class NodeSnapshots {
     return this.snapshots.newest?.entry ?? entryOf(0);
   }
 
+  /** Whether the local application has saved the newest snapshot since the node's start. */
+  get is_newest_own(): boolean {
+    return this.#scheduler?.own_entry === this.newest;
+  }
+
   get status(): Omit<SnapshotStatus, 'log_from'> {
     const kept = this.snapshots.usable.map((one) => ({ entry: one.entry, bytes: stateBytes(one) }));
     const coming = [this.transfer, ...this.#copies].find(({ status }) => status !== undefined)?.status;

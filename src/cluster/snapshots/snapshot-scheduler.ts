@@ -178,6 +178,8 @@ interface SaveOptions {
 
 export class SnapshotScheduler {
   readonly #options: SnapshotSchedulerOptions;
+  /** The entry of the last snapshot that the local application has saved, as opposed to a fetched one. */
+  own_entry: Entry | undefined;
   #busy: Promise<unknown> | undefined;
   #stopped = false;
   /** The growth, relative to the threshold, at which the next snapshot is due. */
@@ -651,6 +653,7 @@ export class SnapshotScheduler {
     const { snapshots, app, durable, log, now_ms } = this.#options;
     const { entry } = draft;
     await durable(known);
+    this.own_entry = entry;
     const saved = await snapshots.finish(draft, snapshot);
     app.onSaved?.(saved);
     const ms = Math.round(now_ms() - began_ms);

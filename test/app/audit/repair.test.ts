@@ -107,7 +107,7 @@ describe('Repair', () => {
 
   describe('on a challenged leader that reproduces its own state', () => {
     /** Its last verified snapshot is that of entry 10, and it has rebuilt its state from that of `start_entry`. */
-    async function isCheckedAfterRebuild(start_entry: number): Promise<boolean> {
+    async function isCheckedAfterRebuild(start_entry: number, active_version?: object): Promise<boolean> {
       const result = 'sqlite:own:';
       const finding = { stage: 'rebuilding', entry: 30, basis: 0, result, reference: 'sqlite:other:' };
       const ended = Promise.withResolvers<undefined>();
@@ -116,8 +116,8 @@ describe('Repair', () => {
           state: {
             config: { self: 0 },
             proposer: {},
-            learner: { skips: [], membership: { members: [], voters: [0] } },
-            clients: { answers: {} },
+            learner: { skips: [], active_version, membership: { members: [], voters: [0] } },
+            clients: { answers: { version: 'v2' } },
           },
           application: { start_entry, answers: {}, reassess: () => 0 },
           snapshots: { drafts: { discard: () => undefined } },
@@ -140,6 +140,10 @@ describe('Repair', () => {
 
     it('counts a rebuild from a verified snapshot as a check', async () => {
       expect(await isCheckedAfterRebuild(10)).to.equal(true);
+    });
+
+    it('counts one from the snapshot of a cutover, which the log names', async () => {
+      expect(await isCheckedAfterRebuild(20, { version: 'v2', at: 0, from: 20 })).to.equal(true);
     });
 
     it('leaves the decision to the followers if its snapshot may contain the difference', async () => {

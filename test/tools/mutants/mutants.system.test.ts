@@ -270,6 +270,7 @@ const ELSEWHERE: Readonly<Partial<Record<Mutant, string>>> = {
   idle_audits_only: 'test/system/simulator/audits.test.ts',
   unequal_bytes_differ: 'test/system/simulator/audits.test.ts',
   leader_is_always_right: 'test/system/simulator/audits.test.ts',
+  majority_is_always_right: 'test/system/simulator/audits.test.ts',
   challenge_is_ignored: 'test/system/simulator/audits.test.ts',
   repair_destroys_state: 'test/system/simulator/audits.test.ts',
   doubted_state_serves: 'test/system/simulator/audits.test.ts',

@@ -167,14 +167,14 @@ export class Standby {
       run.first_answered = entryOf(Math.min(entry, run.first_answered ?? entry));
       run.compared++;
       const difference = digest === given.digest ? undefined : given;
-      this.#grouped(entry, difference);
+      this.#count(entry, difference);
       if (difference === undefined) continue;
       run.different++;
       run.first ??= difference;
     }
   }
 
-  #grouped(entry: Entry, difference: Difference | undefined): void {
+  #count(entry: Entry, difference: Difference | undefined): void {
     const seen = this.#seen;
     if (entry < seen.end) return;
     seen.end = entryOf(entry + 1);
