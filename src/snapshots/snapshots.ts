@@ -491,11 +491,16 @@ export class Snapshots {
   }
 
   /** Removes the other snapshots of the newest one's entry, which a start could otherwise choose instead. */
-  async removeTwins(): Promise<void> {
+  removeTwins(): Promise<void> {
     const { newest } = this;
-    const twins = this.#complete.filter((stored) => stored !== newest && stored.entry === newest?.entry);
-    this.#complete = this.#complete.filter((stored) => !twins.includes(stored));
-    for (const { name } of twins) await this.#tryRemove(name);
+    return this.removeAll((stored) => stored !== newest && stored.entry === newest?.entry);
+  }
+
+  /** The log must not depend on any of them. */
+  async removeAll(isRemoved: (stored: StoredSnapshot) => boolean): Promise<void> {
+    const removed = this.#complete.filter(isRemoved);
+    this.#complete = this.#complete.filter((stored) => !removed.includes(stored));
+    for (const { name } of removed) await this.#tryRemove(name);
   }
 
   /**

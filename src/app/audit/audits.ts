@@ -428,6 +428,10 @@ export class Audits implements Auditor, SnapshotAudits {
     return this.#repair.is_condemned;
   }
 
+  get is_conceding(): boolean {
+    return this.#repair.is_conceding;
+  }
+
   get differs_at(): Entry | undefined {
     return this.#repair.differs_at;
   }

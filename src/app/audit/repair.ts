@@ -213,6 +213,11 @@ export class Repair {
     return this.#condemned_run === this.parts.application.runs && runsActiveVersion(this.parts.state);
   }
 
+  /** See `Auditor.is_conceding`. The finding has no result until then. */
+  get is_conceding(): boolean {
+    return this.finding?.is_challenged === true && this.finding.result === '';
+  }
+
   get #leads(): boolean {
     return this.parts.state.proposer.term !== undefined;
   }
@@ -570,7 +575,8 @@ export class Repair {
     const { entry } = finding;
     const is_undecided = outcome === 'repaired' && finding.is_challenged && this.#trust.is_lost;
     if (outcome === 'repaired' && sample !== undefined && !is_undecided) {
-      // It supersedes any snapshot of the wrong state.
+      // It supersedes any snapshot of the wrong state, including those that a leader has saved before its challenge.
+      await snapshots.drafts.removeAfter(entryOf(Math.max(entry, this.options.verifiedTo())));
       await snapshots.drafts.retain(sample.draft);
       this.repairs++;
       this.#checked = { entry, fingerprint: sample.fingerprint.text };

@@ -9,6 +9,8 @@ export interface Auditor {
   readonly has_finding: boolean;
   /** Whether this node still runs a process whose state a repair is replacing. */
   readonly is_condemned: boolean;
+  /** Whether a challenged leader has yet to set its state aside. Until then, a restart must resume that state. */
+  readonly is_conceding: boolean;
   /** The entry at which its state or its response differs, if it must not serve clients for that reason. */
   readonly differs_at: Entry | undefined;
   /** The same for display. */

@@ -341,7 +341,7 @@ export class ChildApplication extends Application {
     this.#committer = new Committer({
       resumed: resumed && { token: resumed.token, bytes: resumed.bytes },
       isUseful: (at) =>
-        this.#has_active_state &&
+        (this.#has_active_state || this.auditor?.is_conceding === true) &&
         isCheckpointCurrent(at, { log_start: first(), active_version: this.logged.active_version }),
       write: (prepared, complete) => checkpoints.write(responses, prepared, complete),
       wake: () => this.#process?.wake(),

@@ -94,6 +94,11 @@ export class Drafts {
     return this.snapshots.discard(draft);
   }
 
+  /** Removes the snapshots after `entry`, unless the log begins at one of them. */
+  async removeAfter(entry: Entry): Promise<void> {
+    if (this.state.learner.first <= entry) await this.snapshots.removeAll((stored) => stored.entry > entry);
+  }
+
   /** See `Snapshots.removeTwins`. */
   removeTwins(): Promise<void> {
     return this.snapshots.removeTwins();

@@ -177,6 +177,15 @@ describe('simulated audits', function () {
     expect(counters.get('fault: state revealed on the leader')).to.be.at.least(1);
   });
 
+  it('offer no snapshot that a repaired leader has saved between the audit and its challenge', async () => {
+    await expectSuccess(generateAuditPlan(426));
+  });
+
+  it('resume the state of a challenged leader that is killed before it has set that aside', async () => {
+    const counters = await expectSuccess(generateAuditPlan(483));
+    expect(counters.get('operator accepted a lost state')).to.equal(0);
+  });
+
   it('verify no edit of two nodes while two others rebuild', async () => {
     await expectSuccess(generateAuditPlan(180));
   });
