@@ -521,13 +521,19 @@ export class Repair {
       case 'adopt':
         return this.#adopt(step.least);
       case 'take-over':
-        return this.#storeFinding(undefined);
+        return this.#takeOver();
       case 'concede':
         return this.#concede(step.challenge);
       case 'rewrite':
         this.rewrite(entryOf(step.end - 1));
         return undefined;
     }
+  }
+
+  /** An earlier state that this node has served and conceded must not make the adopted one suspect. */
+  async #takeOver(): Promise<void> {
+    await this.parts.note.keep({ finding: undefined, conceded_at: undefined });
+    this.#setFinding(undefined);
   }
 
   /** Preserves the state that is in doubt, and then replaces it. */

@@ -69,6 +69,14 @@ function fixAfterFailover(): Plan {
   return withDeployment(auditPlan(1, 3, { edits: [], random_one_of: 1 }, [crash]), [1, 2, 0], 30_000);
 }
 
+/** The leader of a nondeterministic application never returns. */
+function lostLeader(seed: number): Plan {
+  return auditPlan(seed, 3, { edits: [], random_one_of: 1 }, [
+    { kind: 'hand-over', node: 'leader', to: 0, at_ms: 500 },
+    { kind: 'lose', node: 0, at_ms: 20_000 },
+  ]);
+}
+
 const PLANS = {
   'an edit on a follower': edited(3, { nodes: 1, kind: 'edited' }),
   'an edit on the leader': edited(3, { nodes: 'leader', kind: 'edited' }),
@@ -134,11 +142,7 @@ describe('simulated audits', function () {
   });
 
   it('wait for the operator if the only state that clients saw is lost', async () => {
-    const actions = [
-      { kind: 'hand-over', node: 'leader', to: 0, at_ms: 500 },
-      { kind: 'lose', node: 0, at_ms: 20_000 },
-    ] as const;
-    const counters = await expectSuccess(auditPlan(2, 3, { edits: [], random_one_of: 1 }, actions));
+    const counters = await expectSuccess(lostLeader(2));
     expect(counters.get('operator accepted a lost state')).to.equal(1);
   });
 
@@ -154,7 +158,8 @@ describe('simulated audits', function () {
   });
 
   it('print a remedy if a new version is deployed after the state that clients saw was lost', async () => {
-    const counters = await expectSuccess(generateAuditPlan(123));
+    // With this seed, the operator chooses the first remedy.
+    const counters = await expectSuccess(withDeployment(lostLeader(6), [1, 2], 25_000));
     expect(counters.get('operator restored the previous version')).to.equal(1);
     expect(counters.get('operator accepted a lost state')).to.equal(1);
   });
@@ -184,6 +189,10 @@ describe('simulated audits', function () {
   it('resume the state of a challenged leader that is killed before it has set that aside', async () => {
     const counters = await expectSuccess(generateAuditPlan(483));
     expect(counters.get('operator accepted a lost state')).to.equal(0);
+  });
+
+  it('deploy a new version from a former leader that has adopted a state and leads again', async () => {
+    await expectSuccess(generateAuditPlan(831));
   });
 
   it('verify no edit of two nodes while two others rebuild', async () => {

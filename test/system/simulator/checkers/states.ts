@@ -52,7 +52,7 @@ export class StateChecker {
   readonly #condemned = new Map<number, Node['incarnation']>();
   /** The nodes that have served a write from their present edit. */
   readonly #served = new Set<number>();
-  /** The edits that a leader has received, and that change every response, including those to alarms. */
+  /** The edits that a leader has had, and that change every response, including those to alarms. */
   readonly #revealed = new Set<string>();
   /** The entries whose response any node has sent to a client. */
   readonly #answered = new Set<number>();
@@ -85,10 +85,20 @@ export class StateChecker {
     }
   }
 
+  #leads(node: number): boolean {
+    return this.nodes[node]?.state?.proposer.term !== undefined;
+  }
+
+  /** Call when an application executes an entry. An edited follower may have become the leader. */
+  onExecute(node: number): void {
+    const edit = this.#editOf(node);
+    if (edit?.startsWith('revealed') && this.#leads(node)) this.#revealed.add(edit);
+  }
+
   /** The clock reading that a node stores as it executes a write, if any. See `AuditsPlan.tick_ms`. */
   readingAt(node: number, entry: number): string | undefined {
     const { plan, schedule } = this.world;
-    const leads = this.nodes[node]?.state?.proposer.term !== undefined;
+    const leads = this.#leads(node);
     const is_due = leads && schedule.now_ms >= (plan.audits?.tick_ms ?? Infinity);
     if (is_due) this.#tick ??= { entry, at_ms: schedule.now_ms };
     if (entry !== this.#tick?.entry) return undefined;
@@ -215,8 +225,10 @@ export class StateChecker {
     const { audits } = this.world.plan;
     if (audits === undefined) return undefined;
     const statusOf = (node: Node) => node.incarnation?.versioned?.components.audits?.status;
-    const are_equal = new Set(nodes.map((node) => databaseOf(node)?.hidden)).size === 1;
     const active = versionIndex(this.world.checker.model.responses.version ?? 'v0');
+    // A node on which the operator has restored the previous version is a standby, which no audit compares.
+    const compared = nodes.filter(({ app_version }) => app_version >= active);
+    const are_equal = new Set(compared.map((node) => databaseOf(node)?.hidden)).size === 1;
     const is_fixed = rulesOf(this.world.plan, active)?.is_deterministic === true;
     if (!isNondeterministic(this.world.plan) || is_fixed) {
       const wrong = nodes.find(

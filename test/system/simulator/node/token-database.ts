@@ -111,6 +111,7 @@ export class TokenDatabase {
     ) {
       this.#contents = { ...this.#contents, hidden: String(this.world.random.below(2 ** 32)) };
     }
+    this.world.states.onExecute(this.node);
     const reading = this.world.states.readingAt(this.node, entry);
     if (reading !== undefined) this.#contents = { ...this.#contents, hidden: reading };
     if (this.#suffers('application committed by itself', this.plan.own_commits)) this.commit(this.token);
