@@ -196,16 +196,21 @@ export class Coordinator {
     const intact = results.filter(({ part }) => part?.fingerprint !== DAMAGED);
     const [leader] = intact.filter(({ member }) => member === state.config.self).map(voteOf);
     const followers = intact.filter(({ member }) => member !== state.config.self).map(voteOf);
-    this.has_all_votes = state.learner.membership.voters.every(
-      (voter) => results.some(({ member }) => member === voter) || peers.peerState(voter).witness === true,
+    const hasResult = (member: AgentIndex): boolean => results.some((one) => one.member === member);
+    const missing = state.learner.membership.voters.filter(
+      (voter) => !hasResult(voter) && peers.peerState(voter).witness !== true,
     );
-    const abstaining = peerAudits(this.parts).filter(
-      ({ member, doubt }) =>
-        doubt?.stage === 'rebuilding' && doubt.may_challenge && !results.some((one) => one.member === member),
-    ).length;
+    this.has_all_votes = missing.length === 0;
+    const contesting = peerAudits(this.parts)
+      .filter(
+        ({ member, doubt }) => doubt?.stage === 'rebuilding' && doubt.may_challenge && !hasResult(member),
+      )
+      .map(({ member }) => member);
+    const abstaining = contesting.length;
+    const absent = missing.filter((voter) => !contesting.includes(voter)).length;
     const quorum = quorumSize(state.learner.membership.voters.length);
     const is_leader_unchecked = this.options.isUnchecked();
-    const verdict = judge({ leader, followers, abstaining, quorum, is_leader_unchecked });
+    const verdict = judge({ leader, followers, abstaining, absent, quorum, is_leader_unchecked });
     round.announced = { ...round.announced, ...verdict, is_decided: true };
     this.#is_undecided = followers.some((one) =>
       followers.some(

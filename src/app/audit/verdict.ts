@@ -22,6 +22,8 @@ export interface Ballot {
   readonly followers: readonly Vote[];
   /** The members that contest the leader's state, and cannot vote while they rebuild. */
   readonly abstaining: number;
+  /** The other voters that run the application and have no result. They might side with a member that differs. */
+  readonly absent: number;
   /** A majority of the voters. */
   readonly quorum: number;
   /** Whether neither an audit nor a replay supports the leader's state, as after an upgrade from 1.1.0. */
@@ -29,13 +31,14 @@ export interface Ballot {
 }
 
 export function judge(ballot: Ballot): Verdict {
-  const { leader, followers, abstaining } = ballot;
+  const { leader, followers, abstaining, absent } = ballot;
   const votes = leader === undefined ? followers : [leader, ...followers];
   const reference = chooseReference(ballot);
   const rivals = votes.filter(({ fingerprint }) => compare(fingerprint, reference) === 'different');
   const support = sharing(votes, reference).length;
-  const opposition =
+  const dissent =
     abstaining + Math.max(0, ...rivals.map(({ fingerprint }) => sharing(votes, fingerprint).length));
+  const opposition = dissent === 0 ? 0 : dissent + absent;
   const is_verified = support >= 2 && support > opposition;
   return { reference, is_verified, has_difference: rivals.length > 0 || (support >= 2 && !is_verified) };
 }

@@ -10,15 +10,16 @@ function vote(text: string, kind = 'sqlite'): Vote {
 
 /**
  * Returns the reference, and whether it is verified. The leader comes first: `-` has not saved, and `a?` is unchecked.
- * `~` is a member that rebuilds.
+ * `~` is a member that rebuilds, and `_` one that is down.
  */
 function verdictOf(votes: string, quorum = 2, kind = 'sqlite'): string {
   const [leader = '-', ...followers] = votes.split(' ');
   const own = leader === '-' ? undefined : vote(leader, kind);
   const { reference, is_verified, has_difference } = judge({
     leader: own,
-    followers: followers.filter((one) => one !== '~').map((one) => vote(one, kind)),
+    followers: followers.filter((one) => !'~_'.includes(one)).map((one) => vote(one, kind)),
     abstaining: followers.filter((one) => one === '~').length,
+    absent: followers.filter((one) => one === '_').length,
     quorum,
     is_leader_unchecked: leader.endsWith('?'),
   });
@@ -54,6 +55,13 @@ describe('the verdict of an audit', () => {
   it('finds no difference in unequal bytes', () => {
     expect(verdictOf('b a a', 2, 'bytes')).to.equal('b');
     expect(verdictOf('a a b', 2, 'bytes')).to.equal('a verified');
+  });
+
+  it('verifies nothing that a member which differs could overturn together with the absent ones', () => {
+    expect(verdictOf('a a b _ _', 3)).to.not.include('verified');
+    expect(verdictOf('a a ~ _ _', 3)).to.not.include('verified');
+    expect(verdictOf('a a a b _', 3)).to.include('verified');
+    expect(verdictOf('a a _ _ _', 3)).to.include('verified');
   });
 
   it('verifies nothing that the rebuilding members could overturn', () => {

@@ -195,6 +195,10 @@ describe('simulated audits', function () {
     await expectSuccess(generateAuditPlan(831));
   });
 
+  it('verify no edit of two nodes while two others are down', async () => {
+    await expectSuccess(generateAuditPlan(1022));
+  });
+
   it('verify no edit of two nodes while two others rebuild', async () => {
     await expectSuccess(generateAuditPlan(180));
   });
