@@ -9,7 +9,7 @@ export interface LineReaderOptions {
 }
 
 function framed(found: Found): Framed {
-  return 'code' in found ? { ok: false, ...found } : { ok: true, text: found.toString('utf8') };
+  return 'code' in found ? { ok: false, ...found } : { ok: true, text: found.bytes.toString('utf8') };
 }
 
 /** Adapts `TextScanner` to return strings. */

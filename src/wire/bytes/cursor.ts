@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { isShort, literalCost } from '../../core/types/limits.js';
-import { LONG_BYTES, scan } from './scan.js';
+import { LONG_BYTES, resumeScan, type ScannedRange } from './scan.js';
 
 /** Byte-level parsing for hot paths on which decoding to a string would be slow. */
 
@@ -80,13 +80,13 @@ export class Cursor {
 
   /**
    * Skips a non-empty quoted string that contains only literal characters and short escapes. Such a string is
-   * byte for byte the output of JSON.stringify.
+   * byte for byte the output of JSON.stringify. `scanned` is a range of `bytes` that was checked before.
    */
-  skipLiteral(bytes: Buffer): boolean {
+  skipLiteral(bytes: Buffer, scanned?: ScannedRange): boolean {
     const first = this.at + 1;
     if (bytes[this.at] !== QUOTE) return false;
     const { length } = bytes;
-    const long = Math.min(length, first + LONG_BYTES);
+    const long = scanned?.start ?? Math.min(length, first + LONG_BYTES);
     let is_ascii = true;
     let i = first;
     this.cost = undefined;
@@ -98,7 +98,7 @@ export class Cursor {
       else if (ESCAPED[bytes[++i] ?? 0] !== 1) return false;
     }
     if (i >= long) {
-      const rest = scan(bytes, i, length);
+      const rest = resumeScan(bytes, i, scanned);
       if (!isShort(rest.end - first)) this.cost = literalCost(bytes, first, i) + rest.cost;
       i = rest.end;
       is_ascii &&= rest.is_ascii;

@@ -22,6 +22,7 @@ import {
   type MessageTemplate,
   type TypeToNode,
 } from './message-template.js';
+import type { ScannedRange } from './scan.js';
 import { Slab } from './slab.js';
 
 /** The message types that have a fast parser. */
@@ -54,7 +55,7 @@ export class RawReader<Type extends RawType = RawType> {
 
   /** Parses the message at `start`. If `end` is given, the message must end there. */
   // oxlint-disable-next-line complexity -- a parser with one check for each field, in wire order
-  read(bytes: Buffer, start: number, end?: number): RawMessage<Type> | undefined {
+  read(bytes: Buffer, start: number, end?: number, scanned?: ScannedRange): RawMessage<Type> | undefined {
     const { template } = this;
     const cursor = this.#cursor;
     cursor.at = start;
@@ -73,7 +74,7 @@ export class RawReader<Type extends RawType = RawType> {
     if (r < 0 || r >= MAX_ROUND) return undefined;
     if (!cursor.consume(bytes, VALUE)) return undefined;
     const value_start = cursor.at;
-    if (!cursor.skipLiteral(bytes)) return undefined;
+    if (!cursor.skipLiteral(bytes, scanned)) return undefined;
     const value_end = cursor.at;
     const last = template.last === undefined ? 0 : cursor.field(bytes, template.last);
     if (last < 0) return undefined;
@@ -169,9 +170,14 @@ export class InputReader {
   }
 
   /** Parses the message in [`start`, `end`). A value above the limit is left to the codec, which refuses it. */
-  read(bytes: Buffer, start: number, end: number): RawMessage<TypeToNode> | undefined {
+  read(
+    bytes: Buffer,
+    start: number,
+    end: number,
+    scanned?: ScannedRange,
+  ): RawMessage<TypeToNode> | undefined {
     for (const reader of this.#readers) {
-      const message = reader.read(bytes, start, end);
+      const message = reader.read(bytes, start, end, scanned);
       if (message !== undefined) return fitsLog(message.value) ? message : undefined;
     }
     return undefined;

@@ -42,6 +42,11 @@ export interface Scanned {
   is_ascii: boolean;
 }
 
+/** The result of an earlier scan, which began at `start`. */
+export interface ScannedRange extends Scanned {
+  readonly start: number;
+}
+
 const require = createRequire(import.meta.url);
 const { WebAssembly } = globalThis as unknown as { readonly WebAssembly?: Assembly };
 
@@ -134,4 +139,11 @@ let scanner: StringScanner | undefined;
 export function scan(bytes: Buffer, start: number, end: number): Scanned {
   scanner ??= new StringScanner();
   return scanner.scan(bytes, start, end);
+}
+
+/** Like `scan` up to the end of `bytes`, but skips `earlier` if that began at `start`. */
+export function resumeScan(bytes: Buffer, start: number, earlier: ScannedRange | undefined): Scanned {
+  if (earlier?.start !== start) return scan(bytes, start, bytes.length);
+  const { end, cost, is_ascii } = scan(bytes, earlier.end, bytes.length);
+  return { end, cost: earlier.cost + cost, is_ascii: earlier.is_ascii && is_ascii };
 }

@@ -5,12 +5,9 @@ import type { Slab } from '../bytes/slab.js';
 import { decodeMessage, type Decoded } from '../codec/codec.js';
 import { hasMoreItems } from '../codec/item-count.js';
 import { Opening } from './opening.js';
-import { isOpenObject, TextScanner, type Fault, type Found } from './scanner.js';
+import { TextScanner, type Fault, type Found } from './scanner.js';
 
 const NEWLINE = 0x0a;
-
-/** The start of a line is worth setting aside from this length on. */
-const MIN_UNSCANNED_BYTES = 4 * 1024;
 
 /** After this many lines of a chunk, the scanner receives the rest at once, because each call has a fixed cost. */
 const MAX_SCANNED_LINES = 16;
@@ -47,11 +44,6 @@ export class MessageReader {
   /** Set until the first significant byte has arrived. */
   #opening: Opening | undefined = new Opening();
   #foreign = false;
-  /**
-   * The start of a long line, at the end of the last chunk. If the next chunk completes it in canonical form,
-   * only the fast parser has to read it.
-   */
-  #unscanned: Buffer | undefined;
   /** The queue starts at index `#next`. */
   #waiting: (RawMessage<TypeToNode> | string | Fault)[] = [];
   #next = 0;
@@ -75,24 +67,23 @@ export class MessageReader {
 
   /** Whether the reader is between messages. */
   get is_between(): boolean {
-    return this.#unscanned === undefined && this.#scanner.is_between;
+    return this.#scanner.is_between;
   }
 
   /** The buffered bytes of an incomplete message. */
   get unfinished_bytes(): number {
-    return this.#unscanned?.length ?? this.#scanner.kept_bytes;
+    return this.#scanner.kept_bytes;
   }
 
   /** Adds received bytes. The caller must not modify `chunk` afterwards. */
   put(chunk: Buffer): void {
     if (this.#foreign || (this.#opening !== undefined && !this.#opens(this.#opening, chunk))) return;
     let scanned_lines = 0;
-    for (let start = this.#completeLine(chunk); start < chunk.length;) {
+    for (let start = 0; start < chunk.length;) {
       if (scanned_lines === MAX_SCANNED_LINES) {
         return this.#putTexts(this.#scanner.scan(chunk.subarray(start)));
       }
       const newline = chunk.indexOf(NEWLINE, start);
-      if (newline < 0 && this.#setsAside(chunk, start)) return;
       const is_line = newline >= 0 && this.is_between && newline - start <= this.#max_line_bytes;
       const usual = is_line ? this.#usual.read(chunk, start, newline) : undefined;
       const end = newline < 0 ? chunk.length : newline + 1;
@@ -103,33 +94,6 @@ export class MessageReader {
       }
       start = end;
     }
-  }
-
-  /** Postpones the scan of the chunk's unfinished line, if that scan could not yield a message or an error. */
-  #setsAside(chunk: Buffer, start: number): boolean {
-    const length = chunk.length - start;
-    if (length < MIN_UNSCANNED_BYTES || length > this.#max_line_bytes || !this.is_between) return false;
-    const rest = chunk.subarray(start);
-    if (isOpenObject(rest)) this.#unscanned = rest;
-    return this.#unscanned !== undefined;
-  }
-
-  /** Continues a line that was set aside. Returns the number of bytes of `chunk` that were consumed. */
-  #completeLine(chunk: Buffer): number {
-    const begun = this.#unscanned;
-    if (begun === undefined) return 0;
-    this.#unscanned = undefined;
-    const newline = chunk.indexOf(NEWLINE);
-    if (newline >= 0 && begun.length + newline <= this.#max_line_bytes) {
-      const line = Buffer.concat([begun, chunk.subarray(0, newline)]);
-      const usual = this.#usual.read(line, 0, line.length);
-      if (usual !== undefined) {
-        this.#waiting.push(usual);
-        return newline + 1;
-      }
-    }
-    this.#putTexts(this.#scanner.scan(begun));
-    return 0;
   }
 
   /** Checks the start of the stream. Returns false if it uses another protocol. */
@@ -147,13 +111,15 @@ export class MessageReader {
   #putTexts(found: readonly Found[]): void {
     for (const one of found) {
       if ('code' in one) this.#waiting.push(one);
-      else this.#waiting.push(this.#usual.read(one, 0, one.length) ?? one.toString('utf8'));
+      else {
+        const { bytes, scanned } = one;
+        this.#waiting.push(this.#usual.read(bytes, 0, bytes.length, scanned) ?? bytes.toString('utf8'));
+      }
     }
   }
 
   /** Signals the end of the stream. */
   end(): void {
-    this.#completeLine(Buffer.alloc(0));
     if (!this.#foreign) this.#putTexts(this.#scanner.end());
   }
 

@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import type { ErrorCode } from '../../core/types/errors.js';
-import { LONG_BYTES, scan } from '../bytes/scan.js';
+import { LONG_BYTES, scan, type ScannedRange } from '../bytes/scan.js';
 
 /** A framing error, reported in place of the affected text. */
 export interface Fault {
@@ -31,13 +31,10 @@ export const BYTE_ORDER_MARK = [0xef, 0xbb, 0xbf] as const;
 
 const NO_BYTES = Buffer.alloc(0);
 
-/** Initial buffer size for an incomplete text. Most texts are shorter. */
+/** Initial size of the buffer for short pieces. Most texts are shorter. */
 const INITIAL_BUFFER_BYTES = 1024;
 
-/**
- * An incomplete text of at least this size is referenced in its chunk instead of copied, because the next
- * chunk often completes it.
- */
+/** A piece of an incomplete text of at least this size is referenced in its chunk instead of copied. */
 const BORROWED_BYTES = 4 * 1024;
 
 /**
@@ -47,8 +44,14 @@ const BORROWED_BYTES = 4 * 1024;
  */
 type ScanState = 'between' | 'mark' | 'object' | 'string' | 'escape' | 'other' | 'skip';
 
-/** The bytes of one text, which are valid UTF-8, or a framing error. */
-export type Found = Buffer | Fault;
+export interface Text {
+  /** Valid UTF-8. */
+  readonly bytes: Buffer;
+  /** A range within its first long string, which a parser does not have to scan again. */
+  readonly scanned: ScannedRange | undefined;
+}
+
+export type Found = Text | Fault;
 
 /**
  * Splits a TCP stream into JSON texts (spec.md, "Encoding"). A complete object is returned immediately, with
@@ -65,11 +68,12 @@ export class TextScanner {
   #depth = 0;
   /** The bytes of a byte order mark matched so far. */
   #marked = 0;
-  /** Holds the incomplete text from earlier chunks in its first `#kept_bytes` bytes. */
-  #buffer: Buffer = NO_BYTES;
-  /** Whether `#buffer` is a slice of an input chunk, which must not be written to. */
-  #is_borrowed = false;
+  /** The incomplete text from earlier chunks: `#pieces`, and then the first `#tail_bytes` bytes of `#tail`. */
+  #pieces: Buffer[] = [];
+  #tail: Buffer = NO_BYTES;
+  #tail_bytes = 0;
   #kept_bytes = 0;
+  #scanned: ScannedRange | undefined;
   /** The results for the current chunk. */
   #found: Found[] = [];
 
@@ -121,7 +125,7 @@ export class TextScanner {
         const newline = chunk.indexOf(NEWLINE, i);
         i = newline < 0 ? chunk.length : newline;
       } else {
-        i = this.#advance(chunk, i);
+        i = this.#advance(chunk, i, this.#kept_bytes - start);
         if (this.#depth > 0) continue;
         this.#finish(chunk.subarray(start, i));
         start = i;
@@ -154,15 +158,14 @@ export class TextScanner {
 
   /**
    * Advances to the end of the object or to a newline. Uses local variables because every byte passes through
-   * this loop.
+   * this loop. `origin` is the offset of the chunk's first byte, relative to the text.
    */
-  #advance(chunk: Buffer, from: number): number {
-    if (from === 0 && this.#state === 'string' && isWithinString(chunk)) return chunk.length;
+  #advance(chunk: Buffer, from: number, origin: number): number {
     let state = this.#state;
     let depth = this.#depth;
-    let i = from;
+    let i = this.#scanned?.end === origin + from ? this.#skipLiterals(chunk, from, origin) : from;
     /** A string that continues past this offset is probably long. */
-    let long_from = from + LONG_BYTES;
+    let long_from = i + LONG_BYTES;
     for (; i < chunk.length && depth > 0; i++) {
       const byte = chunk[i];
       if (byte === NEWLINE) break;
@@ -170,7 +173,7 @@ export class TextScanner {
         if (byte === QUOTE) state = 'object';
         else if (byte === BACKSLASH) state = 'escape';
         else if (i > long_from) {
-          i = scan(chunk, i + 1, chunk.length).end - 1;
+          i = this.#skipLiterals(chunk, i + 1, origin) - 1;
           long_from = i + LONG_BYTES;
         }
       } else if (state === 'escape') state = 'string';
@@ -181,6 +184,19 @@ export class TextScanner {
     this.#state = state;
     this.#depth = depth;
     return i;
+  }
+
+  /** Skips the plain content of a string, and records that range if it is the first or continues it. */
+  #skipLiterals(chunk: Buffer, from: number, origin: number): number {
+    const { end, cost, is_ascii } = scan(chunk, from, chunk.length);
+    const start = origin + from;
+    const scanned = (this.#scanned ??= { start, end: start, cost: 0, is_ascii: true });
+    if (scanned.end === start) {
+      scanned.end = origin + end;
+      scanned.cost += cost;
+      scanned.is_ascii &&= is_ascii;
+    }
+    return end;
   }
 
   /** Handles a newline, at which scanning resumes from any state. */
@@ -201,18 +217,19 @@ export class TextScanner {
       this.#abandon();
       return;
     }
-    if (this.#kept_bytes > 0) this.#append(rest);
-    const text = this.#kept_bytes > 0 ? this.#buffer.subarray(0, this.#kept_bytes) : rest;
-    this.#found.push(isUtf8(text) ? text : INVALID_UTF8);
+    const bytes = this.#kept_bytes > 0 ? Buffer.concat([...this.#pieces, this.#takeTail(), rest]) : rest;
+    this.#found.push(isUtf8(bytes) ? { bytes, scanned: this.#scanned } : INVALID_UTF8);
     this.#reset();
   }
 
   #reset(): void {
     this.#state = 'between';
     this.#depth = 0;
-    // Drop the buffer instead of reusing it, because a result may refer to it.
-    this.#buffer = NO_BYTES;
-    this.#is_borrowed = false;
+    this.#scanned = undefined;
+    if (this.#kept_bytes === 0) return;
+    this.#pieces = [];
+    this.#tail = NO_BYTES;
+    this.#tail_bytes = 0;
     this.#kept_bytes = 0;
   }
 
@@ -226,29 +243,33 @@ export class TextScanner {
   /** Buffers the incomplete text at the end of a chunk. */
   #keep(rest: Buffer): void {
     if (this.#state === 'skip') return;
-    if (this.#kept_bytes + rest.length > this.#max_text_bytes) this.#abandon();
-    else if (this.#kept_bytes > 0 || rest.length < BORROWED_BYTES) this.#append(rest);
-    else {
-      this.#buffer = rest;
-      this.#kept_bytes = rest.length;
-      this.#is_borrowed = true;
+    if (this.#kept_bytes + rest.length > this.#max_text_bytes) {
+      this.#abandon();
+      return;
     }
+    this.#kept_bytes += rest.length;
+    if (rest.length < BORROWED_BYTES) this.#append(rest);
+    else this.#pieces.push(this.#takeTail(), rest);
   }
 
-  /** Appends to a doubling buffer, so that a text that arrives byte by byte still takes linear time. */
+  #takeTail(): Buffer {
+    const tail = this.#tail.subarray(0, this.#tail_bytes);
+    this.#tail = NO_BYTES;
+    this.#tail_bytes = 0;
+    return tail;
+  }
+
+  /** Appends to a doubling buffer, so that a text that arrives byte by byte takes linear time and space. */
   #append(rest: Buffer): void {
-    const needed_bytes = this.#kept_bytes + rest.length;
-    if (needed_bytes > this.#buffer.length) {
-      const doubled_bytes = this.#is_borrowed ? 0 : Math.max(2 * this.#buffer.length, INITIAL_BUFFER_BYTES);
-      this.#is_borrowed = false;
-      const buffer = Buffer.allocUnsafe(
-        Math.max(needed_bytes, Math.min(doubled_bytes, this.#max_text_bytes)),
-      );
-      this.#buffer.copy(buffer, 0, 0, this.#kept_bytes);
-      this.#buffer = buffer;
+    const needed_bytes = this.#tail_bytes + rest.length;
+    if (needed_bytes > this.#tail.length) {
+      const doubled_bytes = Math.max(2 * this.#tail.length, INITIAL_BUFFER_BYTES);
+      const tail = Buffer.allocUnsafe(Math.max(needed_bytes, Math.min(doubled_bytes, this.#max_text_bytes)));
+      this.#tail.copy(tail, 0, 0, this.#tail_bytes);
+      this.#tail = tail;
     }
-    rest.copy(this.#buffer, this.#kept_bytes);
-    this.#kept_bytes = needed_bytes;
+    rest.copy(this.#tail, this.#tail_bytes);
+    this.#tail_bytes = needed_bytes;
   }
 
   #takeFound(): Found[] {
@@ -256,16 +277,6 @@ export class TextScanner {
     if (found.length > 0) this.#found = [];
     return found;
   }
-}
-
-/** Whether the start of a line begins an object that cannot end within it. The line has no newline yet. */
-export function isOpenObject(start: Buffer): boolean {
-  return start[0] === OPENING_BRACE && !start.includes(CLOSING_BRACE) && !start.includes(CLOSING_BRACKET);
-}
-
-/** Whether an open string continues past this chunk, as it does for most chunks of a long value. */
-function isWithinString(chunk: Buffer): boolean {
-  return !chunk.includes(QUOTE) && !chunk.includes(BACKSLASH) && !chunk.includes(NEWLINE);
 }
 
 /** Whether `byte` is white space that may occur between texts. */

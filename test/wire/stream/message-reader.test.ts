@@ -2,6 +2,9 @@ import { expect } from 'chai';
 import * as fc from 'fast-check';
 import { setImmediate } from 'node:timers/promises';
 import { NO_REQUEST } from '../../../src/core/types/decree.js';
+import { valueCost } from '../../../src/core/types/limits.js';
+import { costOf, RawValue, textOf } from '../../../src/core/types/value.js';
+import { StringScanner, type Scanned } from '../../../src/wire/bytes/scan.js';
 import { decodeMessage, encodeMessage, type Decoded } from '../../../src/wire/codec/codec.js';
 import { LineReader, type Framed } from '../../support/framing.js';
 import { MessageReader } from '../../../src/wire/stream/message-reader.js';
@@ -187,11 +190,46 @@ describe('wire, MessageReader', () => {
     expect(scannedBytes([input])).to.equal(input.length);
   });
 
-  it('does not scan a long line in canonical form that spans two chunks', () => {
-    const line = Buffer.from(
-      `${JSON.stringify({ type: 7, request: { no: 1, value: 'x'.repeat(60_000) } })}\n`,
+  it('scans a long value once, whatever it contains', () => {
+    const value = JSON.stringify(Array.from({ length: 20_000 }, (_, n) => ({ n, text: 'é\n' })));
+    const line = Buffer.from(`${JSON.stringify({ type: 14, request: { id: 1, no: 1 }, entry: 1, value })}\n`);
+    // A chunk that ends inside an escape would end the range that the parser can skip.
+    const cuts = [60_000, 120_000, 180_000].map((at) => line.indexOf('text', at));
+    const { prototype } = StringScanner;
+    const { scan } = prototype as {
+      scan: (this: StringScanner, ...range: [Buffer, number, number]) => Scanned;
+    };
+    let scanned_bytes = 0;
+    prototype.scan = function (bytes, start, end) {
+      const result = scan.call(this, bytes, start, end);
+      scanned_bytes += result.end - start;
+      return result;
+    };
+    try {
+      expect(plain(read(cutAt(line, cuts), 1024 * 1024, () => 0))).to.have.nested.property(
+        '0.message.value',
+        value,
+      );
+    } finally {
+      prototype.scan = scan;
+    }
+    expect(scanned_bytes).to.be.within(line.length - 1000, line.length);
+  });
+
+  it('finds the text and the cost of a long value for any chunk boundaries', async () => {
+    const part = fc.constantFrom('x'.repeat(3_000), 'é漢😀'.repeat(300), '\\"'.repeat(400), '<}]/\n\t', '\\');
+    const cuts = fc.array(fc.oneof(fc.nat(), fc.nat(600)));
+    await fc.assert(
+      fc.property(fc.array(part, { minLength: 1, maxLength: 30, size: 'max' }), cuts, (parts, at) => {
+        const text = parts.join('');
+        const line = Buffer.from(`${JSON.stringify({ type: 7, request: { no: 1, value: text } })}\n`);
+        const [decoded] = read(cutAt(line, at), 1024 * 1024, () => 0);
+        const { value } = (decoded as { message: { value: RawValue } }).message;
+        expect(value).to.be.instanceOf(RawValue);
+        expect([textOf(value), costOf(value)]).to.deep.equal([text, valueCost(text)]);
+      }),
+      { numRuns: 500 },
     );
-    expect(scannedBytes(cutAt(line, [30_000]))).to.equal(0);
   });
 
   it('returns each result of long lines as soon as the scanner would, whether they are valid or not', async () => {

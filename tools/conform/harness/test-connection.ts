@@ -40,7 +40,7 @@ export class TestConnection {
       for (const found of scanner.scan(chunk)) {
         if ('code' in found) {
           events.onViolation(new Violation(`the program sent a malformed message: ${found.text}`, 'Streams'));
-        } else this.#take(found.toString('utf8'), events);
+        } else this.#take(found.bytes.toString('utf8'), events);
       }
     });
     socket.on('error', () => socket.destroy());
