@@ -264,7 +264,10 @@ export class TextScanner {
     const needed_bytes = this.#tail_bytes + rest.length;
     if (needed_bytes > this.#tail.length) {
       const doubled_bytes = Math.max(2 * this.#tail.length, INITIAL_BUFFER_BYTES);
-      const tail = Buffer.allocUnsafe(Math.max(needed_bytes, Math.min(doubled_bytes, this.#max_text_bytes)));
+      const size_bytes = Math.max(needed_bytes, Math.min(doubled_bytes, this.#max_text_bytes));
+      // A text can have hundreds of pieces, and each one from the pool would retain a whole block of it.
+      const tail =
+        this.#pieces.length > 0 ? Buffer.allocUnsafeSlow(size_bytes) : Buffer.allocUnsafe(size_bytes);
       this.#tail.copy(tail, 0, 0, this.#tail_bytes);
       this.#tail = tail;
     }

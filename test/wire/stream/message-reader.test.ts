@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import * as fc from 'fast-check';
+import { mock } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { NO_REQUEST } from '../../../src/core/types/decree.js';
 import { valueCost } from '../../../src/core/types/limits.js';
@@ -230,6 +231,25 @@ describe('wire, MessageReader', () => {
       }),
       { numRuns: 500 },
     );
+  });
+
+  it('retains little more than the bytes of an incomplete message, while others use the buffer pool', () => {
+    const reader = new MessageReader({ max_line_bytes: 1024 * 1024 });
+    reader.put(Buffer.from('{"value":"'));
+    for (let i = 0; i < 200; i++) {
+      for (const length of [1, 4096]) reader.put(Buffer.alloc(length, 'x'));
+      for (let used = 0; used < Buffer.poolSize; used += 1024) Buffer.allocUnsafe(1024);
+    }
+    const { unfinished_bytes } = reader;
+    const concat = mock.method(Buffer, 'concat');
+    try {
+      reader.put(Buffer.from('"}'));
+    } finally {
+      concat.mock.restore();
+    }
+    const retained = new Set(concat.mock.calls[0]!.arguments[0].map(({ buffer }) => buffer));
+    const retained_bytes = [...retained].reduce((sum, { byteLength }) => sum + byteLength, 0);
+    expect(retained_bytes).to.be.within(unfinished_bytes, 1.5 * unfinished_bytes);
   });
 
   it('returns each result of long lines as soon as the scanner would, whether they are valid or not', async () => {
