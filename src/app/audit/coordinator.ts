@@ -65,6 +65,8 @@ export class Coordinator {
   #doublings = 0;
   /** Whether the followers have disagreed without the leader, which must then decide. */
   #is_undecided = false;
+  /** The basis at which an audit has found a difference and verified nothing, until a later one does. */
+  #disputed_basis: Entry | undefined;
 
   constructor(
     private readonly parts: AuditParts,
@@ -75,6 +77,10 @@ export class Coordinator {
 
   get announced(): AnnouncedAudit | undefined {
     return this.#round?.announced;
+  }
+
+  get #is_disputed(): boolean {
+    return this.#disputed_basis === basisOf(this.parts.state);
   }
 
   /** The latest parts of all members, from which a new leader learns the cost too. */
@@ -97,7 +103,9 @@ export class Coordinator {
   }
 
   /** Call when a member, possibly under another leader, has seen the verdict of an audit. */
-  onVerdict({ entry }: AnnouncedAudit): void {
+  onVerdict({ entry, is_verified, has_difference }: AnnouncedAudit): void {
+    if (is_verified) this.#disputed_basis = undefined;
+    else if (has_difference) this.#disputed_basis = basisOf(this.parts.state);
     this.#ended_ms = this.parts.time.now_ms();
     this.#audited_to = entry;
     this.#written_ms = undefined;
@@ -132,7 +140,8 @@ export class Coordinator {
     const own = this.options.own();
     const others = peerAudits(this.parts).filter(({ is_able }) => is_able);
     const is_demanded = this.#demands.length > 0;
-    const is_needed = is_demanded || this.#is_undecided || others.some(({ doubt }) => doubt !== undefined);
+    const is_open = this.#is_undecided || this.#is_disputed;
+    const is_needed = is_demanded || is_open || others.some(({ doubt }) => doubt !== undefined);
     const takes_part = own.is_able || (is_needed && this.options.canSave());
     if (others.length + (takes_part ? 1 : 0) < 2) return false;
     const situation = this.#situation([own, ...others]);
@@ -202,15 +211,22 @@ export class Coordinator {
     );
     this.has_all_votes = missing.length === 0;
     const contesting = peerAudits(this.parts)
-      .filter(
-        ({ member, doubt }) => doubt?.stage === 'rebuilding' && doubt.may_challenge && !hasResult(member),
-      )
+      .filter(({ member, doubt }) => doubt?.may_challenge === true && !hasResult(member))
       .map(({ member }) => member);
     const abstaining = contesting.length;
     const absent = missing.filter((voter) => !contesting.includes(voter)).length;
     const quorum = quorumSize(state.learner.membership.voters.length);
     const is_leader_unchecked = this.options.isUnchecked();
-    const verdict = judge({ leader, followers, abstaining, absent, quorum, is_leader_unchecked });
+    const is_disputed = this.#is_disputed;
+    const verdict = judge({
+      leader,
+      followers,
+      abstaining,
+      absent,
+      is_disputed,
+      quorum,
+      is_leader_unchecked,
+    });
     round.announced = { ...round.announced, ...verdict, is_decided: true };
     this.#is_undecided = followers.some((one) =>
       followers.some(

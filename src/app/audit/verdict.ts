@@ -20,10 +20,12 @@ export interface Ballot {
   /** Undefined if the leader has not saved its state. */
   readonly leader: Vote | undefined;
   readonly followers: readonly Vote[];
-  /** The members that contest the leader's state, and cannot vote while they rebuild. */
+  /** The members that contest the leader's state, and have no result, as while they rebuild. */
   readonly abstaining: number;
   /** The other voters that run the application and have no result. They might side with a member that differs. */
   readonly absent: number;
+  /** Whether an earlier audit has found a difference that none has settled. The member that differed may be absent. */
+  readonly is_disputed: boolean;
   /** A majority of the voters. */
   readonly quorum: number;
   /** Whether neither an audit nor a replay supports the leader's state, as after an upgrade from 1.1.0. */
@@ -31,14 +33,14 @@ export interface Ballot {
 }
 
 export function judge(ballot: Ballot): Verdict {
-  const { leader, followers, abstaining, absent } = ballot;
+  const { leader, followers, abstaining, absent, is_disputed } = ballot;
   const votes = leader === undefined ? followers : [leader, ...followers];
   const reference = chooseReference(ballot);
   const rivals = votes.filter(({ fingerprint }) => compare(fingerprint, reference) === 'different');
   const support = sharing(votes, reference).length;
   const dissent =
     abstaining + Math.max(0, ...rivals.map(({ fingerprint }) => sharing(votes, fingerprint).length));
-  const opposition = dissent === 0 ? 0 : dissent + absent;
+  const opposition = dissent > 0 || is_disputed ? dissent + absent : 0;
   const is_verified = support >= 2 && support > opposition;
   return { reference, is_verified, has_difference: rivals.length > 0 || (support >= 2 && !is_verified) };
 }

@@ -10,16 +10,17 @@ function vote(text: string, kind = 'sqlite'): Vote {
 
 /**
  * Returns the reference, and whether it is verified. The leader comes first: `-` has not saved, and `a?` is unchecked.
- * `~` is a member that rebuilds, and `_` one that is down.
+ * `~` is a member that rebuilds, `_` one that is down, and `x` one that is down and has differed before.
  */
 function verdictOf(votes: string, quorum = 2, kind = 'sqlite'): string {
   const [leader = '-', ...followers] = votes.split(' ');
   const own = leader === '-' ? undefined : vote(leader, kind);
   const { reference, is_verified, has_difference } = judge({
     leader: own,
-    followers: followers.filter((one) => !'~_'.includes(one)).map((one) => vote(one, kind)),
+    followers: followers.filter((one) => !'~_x'.includes(one)).map((one) => vote(one, kind)),
     abstaining: followers.filter((one) => one === '~').length,
-    absent: followers.filter((one) => one === '_').length,
+    absent: followers.filter((one) => '_x'.includes(one)).length,
+    is_disputed: followers.includes('x'),
     quorum,
     is_leader_unchecked: leader.endsWith('?'),
   });
@@ -62,6 +63,12 @@ describe('the verdict of an audit', () => {
     expect(verdictOf('a a ~ _ _', 3)).to.not.include('verified');
     expect(verdictOf('a a a b _', 3)).to.include('verified');
     expect(verdictOf('a a _ _ _', 3)).to.include('verified');
+  });
+
+  it('does not forget a difference while the member that had it is absent', () => {
+    expect(verdictOf('a a x _ _', 3)).to.equal('a difference');
+    expect(verdictOf('a a a x _', 3)).to.equal('a verified');
+    expect(verdictOf('a a x')).to.equal('a verified');
   });
 
   it('verifies nothing that the rebuilding members could overturn', () => {

@@ -199,6 +199,25 @@ describe('simulated audits', function () {
     await expectSuccess(generateAuditPlan(1022));
   });
 
+  it('verify no edit of two nodes while two others are down, and the correct one misses an audit', async () => {
+    const down = (node: number, at_ms: number, down_ms: number): TimedAction => {
+      return { kind: 'crash', node, effects: 0, power: false, down_ms, at_ms };
+    };
+    const edits = (['leader', 1] as const).map((nodes): StateEdit => ({
+      nodes,
+      kind: 'edited',
+      at_ms: EDIT_MS,
+    }));
+    const plan = auditPlan(1, 5, { edits }, [
+      { kind: 'hand-over', node: 'leader', to: 0, at_ms: 1_000 },
+      down(3, 14_000, 30_000),
+      down(4, 14_000, 30_000),
+      down(2, 24_000, 800),
+    ]);
+    const snapshots = { log_bytes: 1e9, state_bytes: 100, failures: 0 };
+    await expectSuccess({ ...plan, duration_ms: 85_000, snapshots });
+  });
+
   it('verify no edit of two nodes while two others rebuild', async () => {
     await expectSuccess(generateAuditPlan(180));
   });

@@ -58,7 +58,7 @@ export function generateAuditPlan(seed: number): Plan {
     generateEdit(random, nodes, FIRST_EDIT_MS + i * EDIT_INTERVAL_MS + random.between(0, 10_000)),
   );
   const audits: AuditsPlan = {
-    edits,
+    edits: nodes === 5 && seed % 4 === 1 ? edits.flatMap(withTwin) : edits,
     ...(style === 'random' && { random_one_of: random.pick([1, 20]) }),
     ...(style === 'unordered' && { has_unordered_files: true }),
   };
@@ -130,4 +130,12 @@ function generateEdit(random: Random, nodes: number, at_ms: number): StateEdit {
     at_ms: Math.round(at_ms),
     ...(random.chance(0.5) && { kill_after_ms: random.spread(0.1, 1_500) }),
   };
+}
+
+/** An operator runs the same statement on the leader and on a follower, whose states then agree. */
+function withTwin(edit: StateEdit): StateEdit[] {
+  const { nodes, kind, at_ms } = edit;
+  // A majority must remain correct.
+  if (kind !== 'edited' || nodes === 2) return [edit];
+  return [edit, { nodes: nodes === 'leader' ? 1 : 'leader', kind, at_ms }];
 }
