@@ -232,7 +232,8 @@ export class StateChecker {
     const is_fixed = rulesOf(this.world.plan, active)?.is_deterministic === true;
     if (!isNondeterministic(this.world.plan) || is_fixed) {
       const wrong = nodes.find(
-        (node) => this.#editOf(node.index) !== undefined || statusOf(node)?.doubt !== null,
+        (node) =>
+          this.#editOf(node.index) !== undefined || (statusOf(node)?.doubt !== null && !awaitsWrite(node)),
       );
       if (wrong) return `node ${wrong.index} is not repaired: ${JSON.stringify(statusOf(wrong))}`;
       return are_equal ? undefined : 'the states of a deterministic version differ';
@@ -245,6 +246,13 @@ export class StateChecker {
     );
     return are_equal || is_reported ? undefined : 'the states differ, and no node reports it';
   }
+}
+
+/** Only an audit after a further write ends the doubt about an adopted state, and a healed cluster has no clients. */
+function awaitsWrite({ incarnation }: Node): boolean {
+  const audits = incarnation?.versioned?.components.audits;
+  // An adopted state does not differ until it has executed an entry.
+  return audits?.status.doubt?.stage === 'adopted' && audits.differs_at === undefined;
 }
 
 function databaseOf(node: Node | undefined): TokenDatabase | undefined {
