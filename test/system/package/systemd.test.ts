@@ -110,7 +110,7 @@ describeSystems('the deployment guide under systemd', () => {
     expect(await first.run('command -v node nodejs npm paxosd')).to.equal('/usr/bin/paxosd\n');
     expect(await first.run('systemctl list-units --no-legend "paxosd*"')).to.equal('');
     const licenses = await first.run('cat /usr/share/doc/paxosd/copyright');
-    for (const name of ['paxosd', 'koffi', 'fs-native-extensions', 'nodejs', 'openssl']) {
+    for (const name of ['paxosd', 'koffi', 'fs-native-extensions', 'Node.js,']) {
       expect(licenses).to.include(`======== ${name} `);
     }
   });

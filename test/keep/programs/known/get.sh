@@ -62,7 +62,7 @@ for program in "$@"; do
     node-sqlite) from_npm js node@24 ;;
     pocketbase)
       package=github.com/pocketbase/pocketbase/examples/base
-      from_go pocketbase "$package@v0.36.0" "$package"
+      from_go pocketbase "$package@v0.40.4" "$package"
       ;;
     postgresql)
       from_debian postgresql
