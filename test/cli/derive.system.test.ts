@@ -88,6 +88,12 @@ describe('paxosd config derive', function () {
       expect((await run('config', 'check', path('printed.yaml'))).stdout).to.include('is valid');
     });
 
+    it('lets the program continue on the first machine, because the printed steps wait for its proxy', async () => {
+      await startServer({});
+      const { stdout, stderr } = await run('config', 'derive', `${server.pid}`);
+      expect(stdout, stderr).to.include('serve-alone: true\n');
+    });
+
     it('leaves the mode of a public port to the user, unless that serves HTTP', async () => {
       const port = await startServer({});
       const service = serviceOf(await readProcess(server.pid), undefined);
