@@ -51,7 +51,7 @@ const EXAMPLES: readonly Example[] = [
     name: 'mosquitto',
     port: 1883,
     install: guide('autosave_interval'),
-    expected: ['[1883=tcp]', '&& /bin/chown <hidden> /run/mosquitto'],
+    expected: [':11883=1883', '&& /bin/chown <hidden> /run/mosquitto'],
     write: (port, id) => `mosquitto_pub -h 127.0.0.1 -p ${port} -q 1 --retain -t notes/${id} -m 1`,
     list: (port) => `mosquitto_sub -h 127.0.0.1 -p ${port} -v -t 'notes/#' -W 2 || [ $? = 27 ]`,
   },
@@ -85,7 +85,7 @@ const EXAMPLES: readonly Example[] = [
     install: `systemctl start redis-server
       ${guide('appendfsync')}
       until redis-cli INFO persistence | grep aof_rewrite_in_progress:0; do sleep 0.1; done`,
-    expected: ['keep: /var/lib/redis/', '[6379=tcp]', 'Redis saves later by default'],
+    expected: ['keep: /var/lib/redis/', ':16379=6379', 'Redis saves later by default'],
     write: (port, id) => `redis-cli -p ${port} SET ${id} 1 | grep OK`,
     list: (port) => `redis-cli -p ${port} KEYS '*'`,
   },

@@ -64,11 +64,12 @@ describeSystems('paxosd setup of a service', () => {
     return stderr.replaceAll(/\s+/g, ' ');
   }
 
-  async function sabotage(step: string, fault: string): Promise<string> {
+  async function sabotage(step: string, fault: string, flags = ''): Promise<string> {
     await system.run(`for path in ${SABOTAGED_PROGRAMS}; do install saboteur $path; done
       echo '${step}' > last; echo ${fault} > fault`);
-    const error = await errorOf(`/usr/bin/${SETUP}`);
-    await system.run(`test ! -e last; rm ${SABOTAGED_PROGRAMS}`);
+    const error = await errorOf(`/usr/bin/${SETUP} ${flags}`);
+    expect((await system.attempt('test -e last')).code, `the step has not run: ${error}`).to.equal(1);
+    await system.run(`rm ${SABOTAGED_PROGRAMS}`);
     return error;
   }
 
@@ -239,7 +240,7 @@ describeSystems('paxosd setup of a service', () => {
 
     it('is not restored once another machine has joined, even if that is down', async () => {
       await system.run('touch /etc/probe-fails');
-      await sabotage('systemctl start --no-block', 'KILL');
+      await sabotage('systemctl start --no-block', 'KILL', '--program-port-blocked');
       await system.until('systemctl is-active paxosd@probe');
       await second.run(join);
       await second.run('systemctl stop paxosd@probe');

@@ -130,7 +130,9 @@ describeSystems('the deployment guide under systemd', () => {
     const drill = guide('paxosd drill')
       .replace("$PAXOSD_DRILL_ADDRESS/'", `${records}'`)
       .replace('$PAXOSD_DRILL_ADDRESS/ |', `${records}?filter=text~%22$PAXOSD_DRILL_ID%22 |`);
-    expect(await deployment.systems[0].run(`${drill.trim()} --yes`)).to.include('4 of 4 writes found');
+    // Only a user at a terminal can confirm the default cluster.
+    const unattended = `${drill.trim()} --config ${CONFIG} --yes`;
+    expect(await deployment.systems[0].run(unattended)).to.include('4 of 4 writes found');
     await deployment.notes.verify();
   });
 
