@@ -39,6 +39,9 @@ interface Options {
 /** Seeds with a slower election are reported. They fail only at LIVENESS_LIMIT_MS. */
 const SLOW_HEALING_MS = 5_000;
 
+/** Some coverage events occur in one of several hundred seeds. The tests reach them sooner, with plans of their own. */
+const COVERING_SEEDS = 1_000;
+
 /** Trace lines printed for a failing run. */
 const SHOWN_LINES = 80;
 
@@ -165,6 +168,7 @@ async function run(options: Options, seeds: SeedRun): Promise<void> {
   printStatistics(results, counters, performance.now() - began_ms);
   const { pair, attachments, upgrades, databases, links, tokens, audits, keys } = options;
   if ((keys ?? pair ?? attachments ?? upgrades ?? databases ?? links ?? tokens ?? audits) === true) return;
+  if (results.length < COVERING_SEEDS) return;
   seeds.failures.push(...unseen(counters, results.length).map((name) => `never seen: ${name}`));
 }
 

@@ -76,7 +76,7 @@ export const SOMETIMES = [
   'alarms fired',
 ] as const;
 
-/** This many seeds cover every event in SOMETIMES. */
+/** This many seeds, together with a few directed plans, cover every event in SOMETIMES. */
 export const ENOUGH_SEEDS = 100;
 
 /** The coverage events that never occurred. Empty for fewer than ENOUGH_SEEDS runs. */
