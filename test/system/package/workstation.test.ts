@@ -226,7 +226,9 @@ describeSystems(
       const step = (text: string): string => guide(text, 'sh', ['guides/backup']);
       await first.run(`echo '${archive}' | base64 --decode > notes-setup.tar`);
       await first.run(step('useradd') + step('tar --extract'));
-      const output = await first.run(substitute(step('set -a'), ['s3://acme/notes', STORE]));
+      const output = await first.run(
+        substitute(step('notes.env; paxosd restore'), ['s3://acme/notes', STORE]),
+      );
       expect(output).to.include('systemctl enable --now paxosd@notes');
       for (const system of others) await system.run(`${step('--import').trim()} --yes`);
       await isHealthy();
