@@ -417,9 +417,9 @@ function receiveHeartbeat(agent: AgentState, out: Outbox, from: AgentIndex, m: H
   const { promised } = agent.acceptor;
   switch (compareToPromise(promised, m.round, from)) {
     case 'below':
-      // A peer that implements only the original specification sends no round. Its Heartbeat counts if it
-      // owns the promise.
-      if (m.round === 0 && promised.owner === from) return leaderSeen(agent, out, from);
+      // A peer that implements only the original specification sends no round and no commit index. Its
+      // Heartbeat counts if it owns the promise.
+      if (m.round === 0 && m.committed === 0 && promised.owner === from) return leaderSeen(agent, out, from);
       return sendNack(agent, out, from, m);
     case 'taken':
       // This agent can never follow the sender in this round, so the Nack makes the sender move to a higher

@@ -3,6 +3,7 @@ import { expect } from 'chai';
 import { ownRound } from '../../../src/core/liveness/election.js';
 import type { TimerName } from '../../../src/core/types/event.js';
 import { FIRST_CHECK_ENTRY } from '../../../src/core/types/limits.js';
+import { entry } from '../../../src/core/types/ids.js';
 import { MessageType } from '../../../src/core/types/message.js';
 import { DEFAULT_TIMES } from '../../../src/core/state/state.js';
 import {
@@ -133,6 +134,12 @@ describe('core, election (spec.md, "Liveness")', () => {
       const one = new OneAgent(1).message(0, prepare(0, 3)).message(0, heartbeat(0, 0));
       expect(one.of('follow')).to.deep.equal([{ type: 'follow', leader: 0 }]);
       expect(one.sent(MessageType.Nack)).to.be.empty;
+    });
+
+    it('rejects the round 0 of that owner, because its commit notifications would never count', () => {
+      const notifying = { ...heartbeat(0, 0), committed: entry(5) };
+      const one = new OneAgent(1).message(0, prepare(0, 3)).message(0, notifying);
+      expect(one.sent(MessageType.Nack)).to.have.length(1);
     });
 
     it('ignores a Heartbeat that names another leader or uses a round promised to another agent (faults 50)', () => {
