@@ -190,7 +190,8 @@ export class TextScanner {
   #skipLiterals(chunk: Buffer, from: number, origin: number): number {
     const { end, cost, is_ascii } = scan(chunk, from, chunk.length);
     const start = origin + from;
-    const scanned = (this.#scanned ??= { start, end: start, cost: 0, is_ascii: true });
+    this.#scanned ??= { start, end: start, cost: 0, is_ascii: true };
+    const scanned = this.#scanned;
     if (scanned.end === start) {
       scanned.end = origin + end;
       scanned.cost += cost;
