@@ -88,10 +88,11 @@ describe('paxosd config derive', function () {
       expect((await run('config', 'check', path('printed.yaml'))).stdout).to.include('is valid');
     });
 
-    it('lets the program continue on the first machine, because the printed steps wait for its proxy', async () => {
+    it('does not wait for the proxy before a second machine has joined', async () => {
       await startServer({});
       const { stdout, stderr } = await run('config', 'derive', `${server.pid}`);
-      expect(stdout, stderr).to.include('serve-alone: true\n');
+      expect(stdout, stderr).to.include('The service is down until a second machine has joined');
+      expect(stdout).not.to.include('serve-alone').and.not.include('When the proxy responds');
     });
 
     it('leaves the mode of a public port to the user, unless that serves HTTP', async () => {

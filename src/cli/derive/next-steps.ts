@@ -39,22 +39,23 @@ export async function nextSteps(
   const directories = [...state, ...(keep === undefined ? [] : await directoriesToCreate(keep, service))];
   return [
     ...dependentSteps(service),
-    step('On this machine, create the cluster and replace the running program:', [
-      ['paxosd', 'init', '--config', config, '--bootstrap'],
-      ...(unit === undefined ? kill : retire(unit)),
-      ...start,
-    ]),
     step(
-      'When the proxy responds, install paxosd, the program and its configuration on each other machine, and run:',
+      'Install paxosd, the program and its configuration on each other machine.\n' +
+        'Then, on this machine only, create the cluster and replace the running program:',
       [
-        ...(unit === undefined ? [] : retire(unit)),
-        ...(await Promise.all(directories.map(createDirectory))),
-        ['install', '-d', dirname(config)],
-        ['scp', '-p', `root@${host}:${dirname(config)}/${name}.*`, dirname(config)],
-        ['scp', '-rp', `root@${host}:${dirname(override)}`, dirname(dirname(override))],
+        ['paxosd', 'init', '--config', config, '--bootstrap'],
+        ...(unit === undefined ? kill : retire(unit)),
         ...start,
       ],
     ),
+    step('The service is down until a second machine has joined. On each other machine, run:', [
+      ...(unit === undefined ? [] : retire(unit)),
+      ...(await Promise.all(directories.map(createDirectory))),
+      ['install', '-d', dirname(config)],
+      ['scp', '-p', `root@${host}:${dirname(config)}/${name}.*`, dirname(config)],
+      ['scp', '-rp', `root@${host}:${dirname(override)}`, dirname(dirname(override))],
+      ...start,
+    ]),
     step('Repeat this until it counts every machine as a reachable voter:', [
       ['paxosd', 'members', '--wait', '--config', config],
     ]),

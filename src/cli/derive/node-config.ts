@@ -38,14 +38,6 @@ export interface Setting {
   readonly is_replaceable?: true;
 }
 
-/** The service has had only this machine's disk until now, and must not be down while the others are set up. */
-const SERVE_ALONE: Setting = {
-  name: 'serve-alone',
-  value: 'true',
-  evidence:
-    'The service continues on the first machine until another has joined. Afterwards this has no effect.',
-};
-
 /** `join` starts with this machine, or is empty. The settings in `typed` take the place of derived ones. */
 export async function nodeConfig(
   service: Service,
@@ -69,7 +61,6 @@ export async function nodeConfig(
     ...preStartSettings(service),
     ...keepSettings(data, main.pid),
     ...proxySettings(await proxiedPorts({ ...main, listeners }, used, needs_probe), fronts.map(readFront)),
-    ...(join.length === 1 ? [] : [SERVE_ALONE]),
   ];
   const header = [
     comment(

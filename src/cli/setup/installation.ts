@@ -63,6 +63,14 @@ export interface Choices {
   readonly omit: readonly string[];
 }
 
+/** The service has had only this machine's disk until now, and must not be down while the others are set up. */
+const SERVE_ALONE: Setting = {
+  name: 'serve-alone',
+  value: 'true',
+  evidence:
+    'The service continues on the first machine until another has joined. Afterwards this has no effect.',
+};
+
 const FIRST_UNPRIVILEGED_PORT = 1_024;
 
 /** The template denies access to these, or replaces them with temporary ones. */
@@ -120,7 +128,13 @@ export async function installationOfService(found: Service, choices: Choices): P
     keep === undefined ? findDataDirectory(found) : { chosen: { path: keep, evidence: '' }, candidates: [] };
   const path = data.chosen?.path;
   const service = withoutOmitted(found, path, choices.omit);
-  const config = await nodeConfig(service, data, join, true, settings);
+  const config = await nodeConfig(
+    service,
+    data,
+    join,
+    true,
+    join.length > 1 ? [...settings, SERVE_ALONE] : settings,
+  );
   const questions = [
     ...config.missing.map(({ name, evidence }) => `Add --${name}. ${evidence}`),
     ...undecidedSettings(service, path).map(

@@ -178,8 +178,8 @@ describeSystems('an existing service under systemd', () => {
     // The override, which precedes the commands, has indented lines too.
     const [on_source, on_others, verify] = output.match(/(^ {2}\S.*\n)+/gm)?.slice(-3) ?? [];
     await source.run(on_source!);
-    await source.until(list(port + PROXY_PORT_OFFSET), 'original');
     await Promise.all(others.map((system) => system.run(on_others!)));
+    await source.until(list(port + PROXY_PORT_OFFSET), 'original');
     await source.until(verify!, 'the cluster tolerates 1 failure');
   }
 
