@@ -40,7 +40,7 @@ describe('model checker: membership changes', function () {
 
   const COUNTS: Record<string, number> = {
     ...(EVERY && { 'add-3-1-3': 32_502, 'remove-2-1-3-1': 24_457 }),
-    'replace-2-2-4': 11_554,
+    'replace-2-2-4': 11_799,
   };
   for (const [name, count] of Object.entries(COUNTS)) {
     it(`${name} has ${count} states, all safe, and a leader can be elected from the sampled ones`, () => {

@@ -26,7 +26,7 @@ describe('model checker: two voters with a tiebreaker', function () {
 
   for (const [name, count] of Object.entries({
     'pair-1-1-2-1': 7_439,
-    ...slowRows({ 'pair-0-1-3': 10_602, 'rejoin-1-2-4': 13_438 }),
+    ...slowRows({ 'pair-0-1-3': 10_602, 'rejoin-1-2-4': 13_683 }),
   })) {
     it(`${name} has ${count} states, all of them safe`, () => {
       const { violation, complete, states } = new ModelChecker(preset(name)).run();
