@@ -113,6 +113,7 @@ describeSystems('the deployment guide under systemd', () => {
     for (const name of ['paxosd', 'koffi', 'fs-native-extensions', 'Node.js,']) {
       expect(licenses).to.include(`======== ${name} `);
     }
+    expect(licenses).to.include('OpenSSL, located at deps/openssl');
   });
 
   it('sets up all machines with one command, and loses no write in a reboot of each', async () => {
